@@ -1,7 +1,7 @@
 """The composition root: builds the adapters and use cases of one service, each on first use.
 
 The caller brings the AWS clients: a Lambda function (``tasks/wiring.py``) or a command
-(``cli/service.py``). What depends on the engine or on the server kind is built in its package.
+(``LiveService``). What depends on the engine or on the server kind is built in its package.
 Every module is imported where it is used, so a function compiles only what it runs.
 """
 
@@ -111,19 +111,39 @@ def evidence(client: Callable[[str], Client], service: str) -> Evidence:
 class Wiring:
     """All adapters and use cases of one service, each made on first use."""
 
-    def __init__(self, settings: Settings, client: Callable[..., Client]) -> None:
-        """``client``: AWS service and, optionally, a read timeout in seconds → its client."""
+    def __init__(
+        self,
+        settings: Settings,
+        client: Callable[..., Client],
+        *,
+        is_command: bool = False,
+        locate: Callable[[str], str] | None = None,
+        deployed_listener: Callable[[], str] | None = None,
+    ) -> None:
+        """``client``: AWS service and, optionally, a read timeout in seconds → its client.
+
+        Settings that come from ``quorumshift.toml`` lack the stacks' ARNs. ``locate`` then returns
+        the ARN or URI of ``deploy``, ``handover`` or ``repository``, and ``deployed_listener``
+        that of the production listener.
+        """
         self.settings = settings
         self.client = client
         self.engine = registry.engine(settings.engine)
-
-    def locate(self, resource: str) -> str:
-        """Return the ARN or URI of ``deploy``, ``handover`` or ``repository``."""
-        return getattr(self.settings, resource)
+        self.locate = locate or (lambda resource: getattr(self.settings, resource))
+        self._is_command = is_command
+        self._deployed_listener = deployed_listener
 
     @property
     def context(self) -> Context:
-        return Context(self.settings, self.client, self.clock, self.evidence, ports=self)
+        return Context(
+            self.settings,
+            self.client,
+            self.clock,
+            self.evidence,
+            executions=(lambda: self.executions) if self._is_command else None,
+            deployed_listener=self._deployed_listener,
+            ports=self,
+        )
 
     @property
     def blue_green(self) -> BlueGreen:

@@ -8,10 +8,7 @@ from typing import Any
 from quorumshift.cli.service import Service
 from quorumshift.config.choices import SERVERS
 from quorumshift.domain.recovery.quorum_recovery import ManualStep
-from quorumshift.domain.snapshots.retention import (
-    SavedSnapshot,
-    format_snapshot_timestamp,
-)
+from quorumshift.domain.snapshots.retention import SavedSnapshot, format_snapshot_timestamp
 from quorumshift.servers.restore import SNAPSHOT_FILE, RestoreTarget
 
 
@@ -22,7 +19,7 @@ def build_restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[Manu
     blue/green, the steps refer to the manual.
     """
     names = service.names
-    services = service.settings.ecs_services
+    services = service.wiring.settings.ecs_services
     account_options = ["--region", service.account.region]
     if service.options.profile:
         account_options += ["--profile", service.options.profile]
@@ -34,7 +31,7 @@ def build_restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[Manu
         return shlex.join(["quorumshift", *line.split(), "--guard", names.root, *account_options])
 
     def commands_if_guarded(line: str) -> tuple[str, ...]:
-        return () if service.settings.observe_only else (quorumshift_command(line),)
+        return () if service.wiring.settings.observe_only else (quorumshift_command(line),)
 
     def scale_commands(count: int) -> tuple[str, ...]:
         cluster = ("--cluster", names.cluster)
@@ -55,7 +52,7 @@ def build_restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[Manu
     if service.configuration.is_blue_green:  # the steps below need a guard
         manual = ("quorumshift manual recovery#by-hand",)
         return download, ManualStep("Restore it with your server's own tools.", manual)
-    now = service.clock.now()
+    now = service.wiring.clock.now()
     target = RestoreTarget(
         _read_static_containers(service),
         stop=ManualStep(
@@ -68,7 +65,7 @@ def build_restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[Manu
     )
     return (
         download,
-        *import_module(f"{SERVERS[service.settings.dialect]}.restore").steps(target),
+        *import_module(f"{SERVERS[service.wiring.settings.dialect]}.restore").steps(target),
         ManualStep(
             "Check the restored data, then run these commands one at a time to finish.",
             (*commands_if_guarded("resume --accept-cluster"), quorumshift_command("verify")),
@@ -81,11 +78,11 @@ def _read_static_containers(service: Service) -> dict[str, Mapping[str, Any]]:
 
     The result is empty with managed membership.
     """
-    if service.settings.manages_members:
+    if service.wiring.settings.manages_members:
         return {}
     containers = {}
-    for node in service.guard_deployments.fleet.read_services():
-        contents = service.definitions.contents(node.primary.revision)
+    for node in service.live.guard_deployments.fleet.read_services():
+        contents = service.wiring.definitions.contents(node.primary.revision)
         by_name = {container["name"]: container for container in contents["containerDefinitions"]}
-        containers[node.name] = by_name.get(service.definitions.container_name(contents), {})
+        containers[node.name] = by_name.get(service.wiring.definitions.container_name(contents), {})
     return containers

@@ -4,6 +4,7 @@ The template has all of it, but the permission to read the template is optional.
 functions' variables cover what controls a deployment.
 """
 
+import argparse
 import contextlib
 from collections.abc import Mapping
 from dataclasses import replace
@@ -19,18 +20,18 @@ from quorumshift.domain.errors import InvalidConfiguration, ObservationFailed
 from quorumshift.report.read.live_service import LiveService
 
 
-def read_drift(service: LiveService) -> Drift | None:
+def read_drift(service: LiveService, options: argparse.Namespace) -> Drift | None:
     """Compare the configuration file with the deployed blue/green stacks.
 
     Returns ``None`` if there is no file, and for a guard, whose commands have made that comparison
     already. AWS errors only make the result unknown, so that they can't block a rollback.
     """
-    if getattr(service.options, "guard", None) or not service.configuration.is_blue_green:
+    if getattr(options, "guard", None) or not service.configuration.is_blue_green:
         return None
     deployed = None
     with contextlib.suppress(ObservationFailed, InvalidConfiguration):
         deployed = _read_deployed_configuration(service)
-    return Drift(str(service.options.config), service.configuration, deployed)
+    return Drift(str(options.config), service.configuration, deployed)
 
 
 def _read_deployed_configuration(service: LiveService) -> Configuration | None:
@@ -58,7 +59,7 @@ def _rebuild_from_variables(service: LiveService, variables: Mapping[str, Any]) 
     with readable_errors(service.names):
         # `brought_alarms` are those that each deployment adds to the team's own deployment group.
         deployed_alarms = settings.brought_alarms or [
-            alarm.name for alarm in service.alarms.describe()
+            alarm.name for alarm in service.wiring.alarms.describe()
         ]
     custom_alarms = tuple(name for name in deployed.alarms.own if name in deployed_alarms)
     return replace(deployed, alarms=replace(deployed.alarms, own=custom_alarms))

@@ -273,7 +273,7 @@ class WebView:
     def show(self, scene: Scene, entries: Sequence[TimelineEntry]) -> None:
         """Publish what the model has received since the last call."""
         self._execution = execution = scene.execution
-        add_handovers(self.model, self._service.handover_histories)
+        add_handovers(self.model, self._service.wiring.handover_histories)
         actions = list(list_buttons(scene.progress)) if execution.running else []
         self._page.tell({**self.model.build_update(execution, scene.at), "actions": actions})
 
@@ -300,8 +300,10 @@ class WebView:
         raise InvalidRequest(f"unknown action: {action}")
 
     def _answer(self, pause: ApprovalPoint, *, approved: bool) -> str:
-        running = self._service.deployments.active()
+        running = self._service.wiring.deployments.active()
         if running is None or running != self.model.data.deployment.id:
             raise QuorumshiftError("the deployment on this page is no longer running")
-        _, said = self._service.approver.decide(running, pause, approved=approved, who=somebody())
+        _, said = self._service.wiring.approver.decide(
+            running, pause, approved=approved, who=somebody()
+        )
         return f"Deployment {running} was {said.reason}"

@@ -2,12 +2,7 @@
 (``domain/releases.py``)."""
 
 from quorumshift.adapters.aws.account import readable_errors
-from quorumshift.domain.releases import (
-    UNREPORTED,
-    VERSION,
-    StackRelease,
-    is_too_old,
-)
+from quorumshift.domain.releases import UNREPORTED, VERSION, StackRelease, is_too_old
 from quorumshift.report.read.live_service import LiveService
 
 ALWAYS_ALLOWED = (
@@ -18,10 +13,10 @@ ALWAYS_ALLOWED = (
 cluster has a quorum, and the buttons of ``watch --web`` make it too."""
 
 
-def read_release(service: LiveService) -> StackRelease:
-    """Take the release from the template that the command has read, or else ask ``Observe``. Only
-    that function knows which CLIs a later release supports. Raises ``ObservationFailed``."""
-    if service.stack_version and not is_too_old(VERSION, service.stack_version):
-        return StackRelease(service.stack_version)
+def read_release(service: LiveService, stack_version: str) -> StackRelease:
+    """Use the template's ``stack_version`` if the command has read it, or else ask ``Observe``.
+    Only that function knows which CLIs a later release supports. Raises ``ObservationFailed``."""
+    if stack_version and not is_too_old(VERSION, stack_version):
+        return StackRelease(stack_version)
     with readable_errors(service.names):
         return service.observe_at_once.observe(None).release or StackRelease(UNREPORTED)

@@ -22,7 +22,8 @@ def save_leader_snapshot(service: Service, occasion: Occasion) -> SavedSnapshot:
 
 
 def _find_leader(service: Service) -> str:
-    leader = evaluate_health(service.observe.observe(None).cluster, service.policy).leader
+    cluster = service.live.observe.observe(None).cluster
+    leader = evaluate_health(cluster, service.wiring.policy).leader
     if leader is None:
         raise ObservationFailed("the Raft cluster has no leader; run `quorumshift status`")
     return leader.address
@@ -90,6 +91,7 @@ def _has_volumes(service: Service) -> bool:
         return False
     try:
         with readable_errors(service.names):
-            return keeps_data(service.definitions.contents(service.definitions.live()))
+            definitions = service.wiring.definitions
+            return keeps_data(definitions.contents(definitions.live()))
     except QuorumshiftError:
         return False

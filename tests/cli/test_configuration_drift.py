@@ -48,6 +48,9 @@ def load_configuration(overrides):
     return load(ETCD.configuration, {"raft.snapshot_days": 0, "trial.requests": 0, **overrides})
 
 
+OPTIONS = Mock(config="my.toml", guard=None)
+
+
 def mock_service(written, deployed, source):
     """Mock a service whose local file has the ``written`` configuration, and whose stacks have the
     ``deployed`` one."""
@@ -61,9 +64,8 @@ def mock_service(written, deployed, source):
         "Observe": {"Properties": function},
         "Evidence": {"Metadata": {BLUE_GREEN_CONFIG_KEY: as_stored(deployed)}},
     }
-    options = Mock(config="my.toml", guard=None)
-    service = Mock(configuration=written, names=written.names, options=options)
-    service.alarms.describe.return_value = [
+    service = Mock(configuration=written, names=written.names)
+    service.wiring.alarms.describe.return_value = [
         SimpleNamespace(name=name) for name in deployed.alarms.own
     ]
     get_template = service.client().get_template
@@ -77,7 +79,7 @@ def mock_service(written, deployed, source):
 @pytest.mark.parametrize("source", SOURCES)
 def test_a_matching_file_gets_no_warning(source):
     same = load_configuration(MIGRATION | SAFEGUARDS)
-    drift = read_drift(mock_service(same, same, source))
+    drift = read_drift(mock_service(same, same, source), OPTIONS)
     assert (
         preview.report_drift(NEW_VERSION_PREVIEW, drift, {}, is_rollback=False)
         == NEW_VERSION_PREVIEW
@@ -87,7 +89,8 @@ def test_a_matching_file_gets_no_warning(source):
 @pytest.mark.parametrize("source", SOURCES)
 def test_a_new_version_is_refused_if_the_stacks_lack_a_safeguard(source):
     drift = read_drift(
-        mock_service(load_configuration(MIGRATION | SAFEGUARDS), load_configuration({}), source)
+        mock_service(load_configuration(MIGRATION | SAFEGUARDS), load_configuration({}), source),
+        OPTIONS,
     )
     (refusal,) = preview.report_drift(NEW_VERSION_PREVIEW, drift, {}, is_rollback=False).refusals
     for name in ('pre-deploy step "migrate"', *SAFEGUARDS):
@@ -125,7 +128,9 @@ def test_a_stricter_quorum_rule_or_a_bake_is_a_safeguard(key):
     ],
 )
 def test_a_harmless_difference_only_warns(edit, shown, asked, is_rollback):
-    drift = read_drift(mock_service(load_configuration(edit), load_configuration({}), "template"))
+    drift = read_drift(
+        mock_service(load_configuration(edit), load_configuration({}), "template"), OPTIONS
+    )
     result = preview.report_drift(shown, drift, asked, is_rollback=is_rollback)
     assert result.refusals == ()
     assert f"differs from the deployed stacks in {next(iter(edit))}" in result.warnings[0]
@@ -135,7 +140,9 @@ def test_a_harmless_difference_only_warns(edit, shown, asked, is_rollback):
 def test_unreadable_stacks_get_a_warning(response):
     service = mock_service(load_configuration(MIGRATION), load_configuration({}), "function")
     service.observe.read_variables.side_effect = [response]
-    result = preview.report_drift(NEW_VERSION_PREVIEW, read_drift(service), {}, is_rollback=False)
+    result = preview.report_drift(
+        NEW_VERSION_PREVIEW, read_drift(service, OPTIONS), {}, is_rollback=False
+    )
     assert result.refusals == ()
     assert "cannot confirm that the stacks have the settings" in result.warnings[0]
 

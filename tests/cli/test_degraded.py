@@ -24,15 +24,16 @@ def build_preview(**options):
     wired = wiring()
     shared = ("alarms", "definitions", "images", "deployments", "find_blue_alarms")
     shared += ("dialect", "policy", "routing_check", "upgrades_to_refuse", "server_kind")
-    service = Mock(engine=wired.engine, **{name: getattr(wired, name) for name in shared})
+    wires = Mock(engine=wired.engine, **{name: getattr(wired, name) for name in shared})
+    wires.blue_green.traffic_plan().termination_minutes.return_value = 5
+    wires.blue_green.all_at_once = "all at once"
+    wires.executions.newest.return_value = iter(())
+    wires.executions.latest.return_value = None
+    service = Mock(wiring=wires)
     service.configuration = Mock(deployment=Deployment(), checks=(), leader_watch_seconds=0)
-    service.blue_green.traffic_plan().termination_minutes.return_value = 5
-    service.executions.newest.return_value = iter(())
-    service.executions.latest.return_value = None
     service.look = partial(wired.handover.observe, None)
     service.verdict = partial(LiveService.verdict, service)
     service.find_hold.return_value = None
-    service.blue_green.all_at_once = "all at once"
     return preview.build_preview(service, Request("config", image="v2", **options))
 
 

@@ -13,6 +13,7 @@ from quorumshift.adapters.aws.account import Account
 from quorumshift.cli.main import main
 from quorumshift.cli.service import Service
 from quorumshift.domain.errors import ObservationFailed
+from quorumshift.wiring import Wiring
 from tasks import observe
 from tests.adapters.aws.api import make_client_error
 from tests.config.files import PLAIN_HTTP_TOML
@@ -50,7 +51,7 @@ def test_verify_and_plan_wait_for_an_inactive_function_and_explain_the_wait_once
 def test_stop_does_not_wait_for_an_inactive_observe_function(
     inactive: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(Service, "executions", None)
+    monkeypatch.setattr(Wiring, "executions", None)
     service = Service(argparse.Namespace(config=inactive, region=None, profile=None))
     with pytest.raises(ObservationFailed, match="ResourceNotReadyException"):
         # This is the observer that `stop` uses. Had it waited, the call would have succeeded.

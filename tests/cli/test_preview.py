@@ -24,7 +24,8 @@ def build_preview(monkeypatch, other=None, freeze=(), image="v2", **request):
     """Preview a deployment of an image. ``other`` is the data of another running execution."""
     monkeypatch.setattr(blue_green_forecast, "forecast_deployment", lambda *_: DeploymentForecast())
     wired = wiring()
-    service = Mock(
+    service = Mock()
+    service.wiring = Mock(
         alarms=wired.alarms,
         definitions=wired.definitions,
         images=wired.images,
@@ -35,12 +36,12 @@ def build_preview(monkeypatch, other=None, freeze=(), image="v2", **request):
     service.configuration.deployment = Deployment(freeze=freeze)
     service.configuration.checks = ()
     service.configuration.leader_watch_seconds = 0
-    service.blue_green.traffic_plan().termination_minutes.return_value = 5
-    service.executions.newest.return_value = iter(())
-    service.executions.latest.return_value = other and SimpleNamespace(
+    service.wiring.blue_green.traffic_plan().termination_minutes.return_value = 5
+    service.wiring.executions.newest.return_value = iter(())
+    service.wiring.executions.latest.return_value = other and SimpleNamespace(
         id="arn", name="release", running=True, request={"initiator": "alice"}
     )
-    service.executions.read_position.return_value.document = other
+    service.wiring.executions.read_position.return_value.document = other
     service.find_hold.return_value = None
     return preview.build_preview(service, Request("config", image=image, **request))
 
@@ -125,8 +126,8 @@ def pin_images(images, image):
         {"name": name, "image": container_image} for name, container_image in images.items()
     ]
     file = preview.DefinitionFile("taskdef.json", {"containerDefinitions": containers})
-    service = Mock(images=wiring().images)
-    service.definitions.validate_file.return_value = containers[0]
+    service = Mock(wiring=Mock(images=wiring().images))
+    service.wiring.definitions.validate_file.return_value = containers[0]
     preview.pin_file_image(service, file, image)
     return [container["image"] for container in containers]
 

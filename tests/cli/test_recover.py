@@ -109,7 +109,7 @@ def test_recover_warns_of_data_loss_confirms_twice_and_restarts_the_surviving_vo
 def test_old_stacks_can_recover_a_lost_quorum_but_must_be_upgraded_afterwards(
     restart: MemoryRestart, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr("quorumshift.cli.releases.read_release", lambda _: StackRelease("0.9.0"))
+    monkeypatch.setattr("quorumshift.cli.releases.read_release", lambda *_: StackRelease("0.9.0"))
     assert main(["recover", "--confirm", "sample"]) == 0
     assert restart.asked == [BLUE_1]
     assert main(["recover"]) == 4

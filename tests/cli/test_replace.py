@@ -14,12 +14,13 @@ import pytest
 
 from quorumshift.cli.commands import replace as verb
 from quorumshift.cli.main import main
-from quorumshift.cli.service import Service
 from quorumshift.domain.cluster.observation import Replacement
 from quorumshift.domain.cluster.replacement import REPLACEMENT_TIMEOUT_SECONDS, ReplacementProgress
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import InvalidRequest
+from quorumshift.report.read.live_service import LiveService
 from quorumshift.usecases.observer import Observer
+from quorumshift.wiring import Wiring
 from tests.cli.running import simulate_terminal_input
 from tests.config.files import PLAIN_HTTP_TOML
 from tests.usecases.handover_runs import (
@@ -72,8 +73,8 @@ def scene(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> ReplacementScenari
     monkeypatch.setenv("QUORUMSHIFT_CONFIG", str(file))
     scenario = ReplacementScenario()
     now = scenario.service.clock.now
-    monkeypatch.setattr(Service, "observe", scenario)
-    monkeypatch.setattr(Service, "replacer", scenario.use)
+    monkeypatch.setattr(LiveService, "observe", scenario)
+    monkeypatch.setattr(Wiring, "replacer", scenario.use)
     monkeypatch.setattr(
         verb, "time", SimpleNamespace(time=now, monotonic=now, sleep=scenario.sleep)
     )

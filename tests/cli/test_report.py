@@ -21,7 +21,8 @@ def test_the_report_notes_an_unreadable_task_log_and_keeps_the_stop_reason(
     def task_logs(revision: str) -> Any:
         raise error
 
-    service: Any = SimpleNamespace(names=Names("app"), task_logs=task_logs)
+    live = SimpleNamespace(names=Names("app"), wiring=SimpleNamespace(task_logs=task_logs))
+    service: Any = SimpleNamespace(live=live)
     (task,) = report._list_task_logs(
         service,
         SimpleNamespace(stopped=1),

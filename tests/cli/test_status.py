@@ -33,7 +33,7 @@ def describe_traffic(world, *pairs: dict[str, Any]) -> str:
     world.answer("codedeploy.get_deployment_group", {"deploymentGroupInfo": group})
     service = Service(argparse.Namespace(config=ETCD.configuration, region=None, profile=None))
     service.__dict__["account"] = SimpleNamespace(client=functions.client)
-    return describe_serving(service, None)[1]
+    return describe_serving(service.live, None)[1]
 
 
 @pytest.mark.parametrize(

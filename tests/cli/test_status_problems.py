@@ -151,6 +151,7 @@ def test_install_shows_the_logs_while_it_waits_and_when_it_gives_up(monkeypatch,
     monkeypatch.setattr(waiting, "invoke_function", lambda *_: None)
     monkeypatch.setattr(waiting, "_read_status", lambda _: waiting.ClusterStatus([OUTSIDER], ()))
     service = Account().as_service(BOOTSTRAPPED)
+    service.live = service
     cluster = waiting.wait_for_cluster(service, lambda _: False, 660, "a quorum")
     assert shown_at == [62]
     assert ERROR in capsys.readouterr().err

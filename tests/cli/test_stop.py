@@ -21,6 +21,7 @@ from quorumshift.domain.serialization import to_json
 from quorumshift.report.read.record import read_record
 from quorumshift.report.render import history
 from quorumshift.report.render.record import describe_record_fields
+from quorumshift.wiring import Wiring
 from quorumshift_rehearsal.samples import ETCD
 from tests.usecases.stop_account import FAILED, STOP_REQUEST, Account, run_stop
 
@@ -54,8 +55,8 @@ def test_stop_warns_only_if_an_unrelated_deployment_is_still_in_progress(
         stop=lambda _: None,
     )
     executions = SimpleNamespace(find=lambda _: FAILED, describe=lambda _: FAILED)
-    monkeypatch.setattr(Service, "deployments", deployments)
-    monkeypatch.setattr(Service, "executions", executions)
+    monkeypatch.setattr(Wiring, "deployments", deployments)
+    monkeypatch.setattr(Wiring, "executions", executions)
     storage = SimpleNamespace(evidence=SimpleNamespace(write=lambda *_: None))
     monkeypatch.setattr("quorumshift.engines.base.Engine.storage", lambda *_: storage)
     assert main(["stop", "--config", str(ETCD.configuration)]) == 0
@@ -66,9 +67,9 @@ def run_stop_command(monkeypatch: pytest.MonkeyPatch, account: Account, **deploy
     """Stop an execution that has no deployment yet, and return the exit code."""
     executions = SimpleNamespace(find=account.describe, describe=account.describe)
     stopping = SimpleNamespace(stop=lambda _: run_stop(account))
-    monkeypatch.setattr(Service, "executions", executions)
+    monkeypatch.setattr(Wiring, "executions", executions)
     monkeypatch.setattr(Service, "stopping", lambda *_: stopping)
-    monkeypatch.setattr(Service, "deployments", SimpleNamespace(**deployments))
+    monkeypatch.setattr(Wiring, "deployments", SimpleNamespace(**deployments))
     return main(["stop", "--config", str(ETCD.configuration)])
 
 

@@ -32,7 +32,7 @@ def test_watch_retries_the_final_display_update_after_a_transient_aws_error(
             raise answer
 
     view: Any = SimpleNamespace(show=show, complain=complaints.append)
-    service: Any = SimpleNamespace(executions=executions)
+    service: Any = SimpleNamespace(wiring=SimpleNamespace(executions=executions))
     assert watch._poll_execution(service, execution, Timeline(), [view]) == execution
     assert answers == []  # show() was called twice
     assert complaints == ["no reply (retrying; the deployment continues)"]

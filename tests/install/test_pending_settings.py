@@ -31,7 +31,8 @@ def offer(monkeypatch):
         monkeypatch.setattr(settings, "describe_pending_settings", lambda _: pending)
         service = SimpleNamespace(
             options=build_parser("install").parse_args(["install", *options.split()]),
-            definitions=SimpleNamespace(live=lambda: "orders:1"),
+            live=None,
+            wiring=SimpleNamespace(definitions=SimpleNamespace(live=lambda: "orders:1")),
         )
         return *settings.report_or_deploy_settings(service), deployments
 

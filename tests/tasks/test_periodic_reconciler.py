@@ -302,7 +302,7 @@ def test_malformed_lock_and_auto_scaling_tags_are_reported_in_one_notification(w
 def test_status_reports_a_deployment_without_hooks_and_too_few_tasks_as_unguarded(world):
     start_external_deployment(world, has_hooks=False)
     world.service.desired = 1
-    service = Service(Namespace(config=ETCD.configuration))
+    service = Service(Namespace(config=ETCD.configuration)).live
     service.look = lambda deployment: parse_cluster_state(
         world.call("Observe", {"deploymentId": deployment})
     )

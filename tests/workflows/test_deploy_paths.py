@@ -419,8 +419,8 @@ def test_a_failed_snapshot_blocks_both_deploy_and_rollback_but_rollback_offers_t
 
     def roll_back(*arguments):
         options = build_parser("rollback").parse_args(["rollback", "--to", "sample:11", *arguments])
-        alarms, settings = SimpleNamespace(describe=list), SimpleNamespace(services=())
-        service = SimpleNamespace(alarms=alarms, settings=settings)
+        wiring = SimpleNamespace(alarms=SimpleNamespace(describe=list))
+        service = SimpleNamespace(live=SimpleNamespace(wiring=wiring))
         service.configuration = load(ETCD.configuration)
         return deploy_with_failing_snapshot(rollback_request(options, service, None))
 

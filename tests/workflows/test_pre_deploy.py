@@ -153,7 +153,7 @@ def test_a_rollback_skips_the_steps(key):
 @pytest.mark.extended
 def test_the_rollback_command_skips_the_steps():
     service = Mock(configuration=load(ETCD.configuration, {"checks": [FUNCTION_STEP]}))
-    service.alarms.describe.return_value = ()
+    service.live.wiring.alarms.describe.return_value = ()
     options = build_parser("rollback").parse_args(["rollback", "--to", "sample:11"])
     request = {
         key: value

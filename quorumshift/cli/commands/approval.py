@@ -67,16 +67,16 @@ def _record_decision(service: Service, options: argparse.Namespace, *, approved:
     from quorumshift.report.model.results import Answer
 
     command = "approve" if approved else "reject"
-    if hold := service.find_hold():
+    if hold := service.live.find_hold():
         return report_exit(command, f"no approval is pending; {hold.sentence}", ExitCode.REFUSED)
-    active_id = service.deployments.active()
+    active_id = service.wiring.deployments.active()
     if active_id is None or options.deployment not in (None, active_id):
         text = "no deployment is in progress"
         if active_id:
             text = f"the deployment in progress is {active_id}, not {options.deployment}"
         return report_exit(command, text, ExitCode.REFUSED)
     try:
-        approval_point, decision = service.approver.decide(
+        approval_point, decision = service.wiring.approver.decide(
             active_id,
             PAUSES.get(options.at),  # `None` selects the most recent approval point
             approved=approved,
@@ -87,9 +87,9 @@ def _record_decision(service: Service, options: argparse.Namespace, *, approved:
         return report_exit(command, error, ExitCode.REFUSED)
     service.log_override(command, active_id, options.initiator or somebody(), options.comment)
     if approved:
-        next_step = f"next, {service.messages.after_approval(approval_point)}"
+        next_step = f"next, {service.wiring.messages.after_approval(approval_point)}"
     else:
-        next_step = service.messages.after_rejection
+        next_step = service.wiring.messages.after_rejection
     text = (
         f"Deployment {active_id} was {decision.reason}; {next_step}. Follow it with "
         "`quorumshift watch`."

@@ -99,7 +99,7 @@ def run_checks(service: Service) -> tuple[Group, ...]:
     )
     facts = _run_queries(service, expected)
     if facts[read_observation].value:  # the stacks exist, and their Lambda function is active
-        expected = replace(expected, drift=read_drift(service))
+        expected = replace(expected, drift=read_drift(service.live, service.options))
     return diagnose(expected, facts)
 
 
@@ -114,6 +114,6 @@ def _run_queries(service: Service, expected: Expected) -> Facts:
     from quorumshift.doctor.queries import Facts, read_identity
 
     try:
-        return gather_facts(service.account, service.observe_at_once, expected)
+        return gather_facts(service.account, service.live.observe_at_once, expected)
     except ObservationFailed as error:  # such as an unknown profile or a missing region
         return Facts({read_identity: QueryResult(unknown=str(error))})

@@ -7,13 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode, report_exit
-from quorumshift.cli.service import (
-    Service,
-    add_execution,
-    add_options,
-    put,
-    with_service,
-)
+from quorumshift.cli.service import Service, add_execution, add_options, put, with_service
 from quorumshift.report.wrapping import get_page_width
 
 if TYPE_CHECKING:
@@ -62,17 +56,17 @@ def _history(service: Service, options: argparse.Namespace) -> int:
     if options.actions:
         from quorumshift.report.read.fleet import list_actions
 
-        actions = list_actions(service, options.limit or 100)
+        actions = list_actions(service.live, options.limit or 100)
         put(options.output, actions, lambda: format_actions_page(actions, columns))
         return ExitCode.OK
     limit = options.limit or 10
-    executions = list(service.executions.newest(limit))
-    records = [fetch_record(service.executions, execution) for execution in executions]
+    executions = list(service.wiring.executions.newest(limit))
+    records = [fetch_record(service.wiring.executions, execution) for execution in executions]
     since = executions[-1].started if len(executions) == limit else 0.0
     put(
         options.output,
         records,
-        lambda: format_history_page(records, columns, fetch_restores(service, since)),
+        lambda: format_history_page(records, columns, fetch_restores(service.live, since)),
     )
     return ExitCode.OK
 
@@ -113,9 +107,9 @@ def _report(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.report.web.sharing import shared
 
     execution = service.execution(options.execution)
-    policy = service.configuration.raft.policy
+    policy, wiring = service.configuration.raft.policy, service.wiring
     model = read_page_model(
-        service.executions, service.handover_histories, execution.id, policy, service.names.cluster
+        wiring.executions, wiring.handover_histories, execution.id, policy, service.names.cluster
     )
     model.installed_environment = service.installed_environment
     document = remove_report_advice(model.build_full_data(execution, time.time()))
@@ -151,6 +145,6 @@ def _list_task_logs(
             if task.is_new
         ]
     return [
-        {**task, "log": read_last_lines(service, task["revision"], task["task"], until)}
+        {**task, "log": read_last_lines(service.live, task["revision"], task["task"], until)}
         for task in tasks
     ]

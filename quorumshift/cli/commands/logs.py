@@ -119,7 +119,7 @@ def _print_logs(service: Service, options: argparse.Namespace) -> int:
         matches=options.grep and options.grep.search,
         tail=_DEFAULT_TAIL if is_default else options.tail or 0,
     )
-    reader, is_empty = LogReader(service, query), True
+    reader, is_empty = LogReader(service.live, query), True
     while True:
         for line in reader.read():
             is_empty = False
@@ -151,5 +151,5 @@ def _resolve_short_name(service: Service, name: str) -> str:
 
     if not (service.configuration.is_blue_green and re.fullmatch(r"[bgx]\d{1,2}", name)):
         return name
-    cluster = service.look(service.observe.under_way()).cluster
+    cluster = service.live.look(service.live.observe.under_way()).cluster
     return NodeNames(cluster).find_address(name) or name

@@ -22,9 +22,6 @@ _READ_TIMEOUT_SECONDS = 10
 def build_overruler(service: Service) -> OperatorOverrides:
     """Build the object that applies an operator's overrides, such as unlocks and pauses, to the
     guard. Raises ``InvalidRequest`` for a blue/green service."""
-    from typing import cast
-
-    from quorumshift.guard.deployments import RollingDeployments
     from quorumshift.guard.operator_overrides import OperatorOverrides
     from quorumshift.names import RECONCILE
 
@@ -33,7 +30,7 @@ def build_overruler(service: Service) -> OperatorOverrides:
             'this command requires the "rolling" engine. To stop a blue/green deployment, run '
             "`quorumshift stop`"
         )
-    deployments = cast(RollingDeployments, service.deployments)
+    deployments = service.live.guard_deployments
     lambda_client = service.client("lambda", _READ_TIMEOUT_SECONDS)
     reconciler_name = service.names.function(RECONCILE)
     return OperatorOverrides(deployments, lambda_client, reconciler_name, tell)

@@ -70,9 +70,10 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _print_plan(options: argparse.Namespace) -> int:
+    from quorumshift.domain.cluster.observation import Colour
     from quorumshift.domain.serialization import to_json
     from quorumshift.domain.text import as_json
-    from quorumshift.report.model.forecast import UnguardedPlan
+    from quorumshift.report.model.forecast import PlanQuery, UnguardedPlan
     from quorumshift.report.render.plan import format_plan
 
     service = Service(options)
@@ -83,7 +84,14 @@ def _print_plan(options: argparse.Namespace) -> int:
         and (reason := service.why_other_release())
     ):
         return report_exit("plan", reason, ExitCode.REFUSED)
-    plan = choose_forecaster(service).read_plan(service)
+    query = PlanQuery(
+        deployment=options.deployment,
+        goal=Colour(options.goal) if options.goal else None,
+        observation_file=options.observation,
+        accepts_unguarded=options.output == "text",
+        why_no_guard=service.why_no_guard,
+    )
+    plan = choose_forecaster(service.live).read_plan(service.live, query)
     show_environment(service.installed_environment)
     if isinstance(plan, UnguardedPlan):
         print_result(format_plan(plan, get_page_width()))

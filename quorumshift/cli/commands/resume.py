@@ -86,7 +86,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     """
     from quorumshift.cli.preview import list_firing_alarms, parse_request_with_defaults
 
-    rolling = service.node_by_node
+    rolling = service.wiring.node_by_node
     deployment_config = service.configuration.deployment
     if rolling is None:
         raise InvalidRequest(
@@ -122,7 +122,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     show_environment(service.installed_environment)
     tell(f"Deployment {hold.deployment} is held: {hold.cause}. {running_versions}.")
     # If only a freeze held the deployment, firing alarms aren't ignored.
-    if not hold.frozen and (alarms := [alarm.name for alarm in list_firing_alarms(service)]):
+    if not hold.frozen and (alarms := [alarm.name for alarm in list_firing_alarms(service.live)]):
         tell(f"These alarms are already firing and will be ignored: {', '.join(alarms)}.")
     if options.skip:
         tell(_describe_skip_risk(Rule(options.skip)))
@@ -131,7 +131,9 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     ):
         return _refuse("cancelled at the prompt")
     # Check again, because the prompt may have taken a long time.
-    if rolling.hold() != hold or ((execution := service.executions.latest()) and execution.running):
+    if rolling.hold() != hold or (
+        (execution := service.wiring.executions.latest()) and execution.running
+    ):
         return _refuse(
             "someone else has already acted on the held deployment. Follow it with "
             "`quorumshift watch`"
@@ -209,7 +211,7 @@ def _report_success(service: Service, options: argparse.Namespace, text: str) ->
     tell(text)
     if (
         options.output == "json"
-        and (execution := service.executions.latest())
+        and (execution := service.wiring.executions.latest())
         and execution.running
     ):
         print_execution_result(service, execution, options.output)

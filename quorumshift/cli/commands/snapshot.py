@@ -45,7 +45,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         text = f"Saved {saved.location} ({saved.size:,} bytes)."
         put(options.output, list_snapshots([saved]), lambda: text)
         return ExitCode.OK
-    if (snapshots := fetch_snapshots(service)) is None:  # it has printed the reason
+    if (snapshots := fetch_snapshots(service.live)) is None:  # it has printed the reason
         return ExitCode.BROKEN
     listed, command = list_snapshots(snapshots), command_line("recover", options, with_file=True)
     put(options.output, listed, lambda: format_all_snapshots(listed, command))

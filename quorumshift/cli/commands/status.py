@@ -11,6 +11,7 @@ from quorumshift.report.wrapping import get_page_width
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.observation import ClusterObservation
     from quorumshift.domain.cluster.state import ClusterState
+    from quorumshift.report.read.live_service import LiveService
 
 
 def add_status(command: Any) -> None:
@@ -32,7 +33,7 @@ def _status(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.report.read.status import read_status
     from quorumshift.report.render.status import format_status_page
 
-    status = read_status(service)
+    status = read_status(service.live)
     put(options.output, status, lambda: format_status_page(status, get_page_width()))
     return ExitCode.BROKEN if status.health.error else ExitCode.OK
 
@@ -60,17 +61,18 @@ def _verify(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.report.render.status import format_verification
     from quorumshift.usecases.observer import HealthWait
 
+    live, wiring = service.live, service.wiring
     polls: list[ClusterState] = []
 
     def look(deployment: str | None) -> ClusterObservation:
-        polls.append(service.look(deployment))
+        polls.append(live.look(deployment))
         if len(polls) == 1:
-            tell(f"Checking the cluster twice, {service.policy.stabilisation_seconds:g} s apart...")
+            tell(f"Checking the cluster twice, {wiring.policy.stabilisation_seconds:g} s apart...")
         return polls[-1].cluster
 
-    settling = HealthWait(look, service.dialect.limited_contract, service.clock, service.policy)
+    settling = HealthWait(look, wiring.dialect.limited_contract, wiring.clock, wiring.policy)
     verdict = settling.wait_until_whole(
-        None, lambda _: service.observe.observe(None, compare=True).copies
+        None, lambda _: live.observe.observe(None, compare=True).copies
     ).verdict
     last = polls[-1]
     verification = Verification(verdict, last.busy)
@@ -78,16 +80,16 @@ def _verify(service: Service, options: argparse.Namespace) -> int:
     def format_text() -> str:
         return format_verification(
             verification,
-            _read_node_names(service, last.cluster),
-            held=bool(last.busy and service.find_hold()),
-            repair=choose_status_reader(service).recommend_repair(service, last.cluster),
+            _read_node_names(live, last.cluster),
+            held=bool(last.busy and live.find_hold()),
+            repair=choose_status_reader(live).recommend_repair(live, last.cluster),
         )
 
     put(options.output, verification, format_text)
     return ExitCode.OK if verdict.decision is Decision.PROCEED else ExitCode.REFUSED
 
 
-def _read_node_names(service: Service, observation: ClusterObservation) -> dict[str, str]:
+def _read_node_names(service: LiveService, observation: ClusterObservation) -> dict[str, str]:
     """Return the nodes' stable names by address. The verdict must show even if ECS is down."""
     from quorumshift.adapters.aws.account import readable_errors
     from quorumshift.report.model.nodes import get_stable_names

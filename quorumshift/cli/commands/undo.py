@@ -81,14 +81,14 @@ def _run_stop(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.usecases.deployment_stopper import StopEffect
 
     execution = service.execution(options.execution)
-    rolling = service.node_by_node
+    rolling = service.wiring.node_by_node
     hold = rolling.hold() if rolling and not execution.running else None
     if rolling and hold and options.execution == "latest":
         # Stop the held deployment. Any executions after its own were refused.
         execution = rolling.execution_of(hold) or execution
     stopper = service.stopping(tell, options.initiator, options.reason)
     result = _warn_if_still_deploying(service, stopper.stop(execution))
-    execution = service.executions.describe(execution.id)
+    execution = service.wiring.executions.describe(execution.id)
     stopped_deployment = result.effect is StopEffect.STOPPED_DEPLOYMENT
     if options.wait and rolling and stopped_deployment and not execution.running:
         tell(result.text)
@@ -120,8 +120,8 @@ def _wait_for_rollback_execution(
     """
     deadline = time.monotonic() + _EXECUTION_START_TIMEOUT_SECONDS
     while time.monotonic() < deadline:
-        deploying = rolling.is_deploying() or service.deployments.active()
-        latest = service.executions.latest()
+        deploying = rolling.is_deploying() or service.wiring.deployments.active()
+        latest = service.wiring.executions.latest()
         if latest and latest.id != ended.id and latest.running:
             return latest
         if not deploying:
@@ -140,15 +140,15 @@ def _warn_if_still_deploying(service: Service, result: StopResult) -> StopResult
         return result
     try:
         with readable_errors(service.names):
-            active_id = service.deployments.active()
+            active_id = service.wiring.deployments.active()
             if active_id in (None, result.deployment, result.replaces):
                 return result
-            if service.deployments.describe(active_id).undoes:
+            if service.wiring.deployments.describe(active_id).undoes:
                 return result
     except ObservationFailed as error:  # what was done must still be reported
         text = f"{result.text}. Could not check whether another deployment is in progress: {error}"
         return replace(result, text=text)
-    if hold := service.find_hold():
+    if hold := service.live.find_hold():
         return replace(result, text=f"{result.text}. However, {hold.sentence}")
     text = (
         f"{result.text}. Deployment {active_id} is still in progress. To stop it, pass its "
@@ -222,14 +222,14 @@ def _build_rollback_request(
     from quorumshift.cli.preview import list_firing_alarms
 
     # `refusals` maps each option that the engine doesn't support to the reason.
-    if options.now and (reason := service.engine.refusals.get("--now")):
+    if options.now and (reason := service.wiring.engine.refusals.get("--now")):
         raise InvalidRequest(f"--now: {reason}; remove this option")
     if options.no_bake and service.configuration.is_blue_green:
         raise InvalidRequest(
             "--no-bake applies only to rolling deployments; for blue/green, use --now"
         )
     request = {
-        **_resolve_revision(options.to, service, existing),
+        "taskDefinition": _resolve_revision(options.to, service, existing),
         "approval": options.approval_at or bool(options.approval),
         "skipSnapshot": options.no_snapshot or None,
         "skipBake": options.no_bake or None,
@@ -237,25 +237,23 @@ def _build_rollback_request(
         "asServed": True,
     }
     if options.now:
-        request["deploymentConfig"] = service.blue_green.all_at_once
+        request["deploymentConfig"] = service.wiring.blue_green.all_at_once
     if existing is not None:
         return request | {"ignoreAlarms": existing.request.get("ignoreAlarms")}
     return {
         **request,
-        "ignoreAlarms": True if options.ignore_alarms or list_firing_alarms(service) else None,
+        "ignoreAlarms": True if options.ignore_alarms or list_firing_alarms(service.live) else None,
     }
 
 
-def _resolve_revision(
-    revision: str | None, service: Service, existing: Execution | None
-) -> dict[str, Any]:
-    """Return the request's ``taskDefinition`` entry for the value of ``--to``.
+def _resolve_revision(revision: str | None, service: Service, existing: Execution | None) -> Any:
+    """Return the request's ``taskDefinition`` for the value of ``--to``.
 
     ``previous`` is resolved now, so that the preview shows what will be deployed. If an execution
     with the same name exists, ``previous`` means the revision that it was started with.
     """
-    if existing is not None and revision in (None, PREVIOUS):
-        return {"taskDefinition": existing.request.get("taskDefinition")}
-    if revision in (None, PREVIOUS):
-        return {"taskDefinition": choose_forecaster(service).find_previous_revision(service)}
-    return {"taskDefinition": revision}
+    if revision not in (None, PREVIOUS):
+        return revision
+    if existing is not None:
+        return existing.request.get("taskDefinition")
+    return choose_forecaster(service.live).find_previous_revision(service.live)

@@ -53,16 +53,16 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         )
     deadline = time.monotonic() + (options.timeout or math.inf)
     overtaken = ""
-    if (last := service.executions.latest()) and last.running:
+    if (last := service.wiring.executions.latest()) and last.running:
         if not options.skip_queue and not _queue(service, last, options, deadline):
             why = (
                 f"timed out (--timeout) waiting for execution {last.name} to finish, so "
                 f"{options.program[0]} was not run"
             )
             return report_exit("wait", why, ExitCode.BROKEN)
-        overtaken = last.id if service.executions.describe(last.id).running else ""
+        overtaken = last.id if service.wiring.executions.describe(last.id).running else ""
     guard = _Guard(service, options, deadline)
-    last = next(service.executions.newest(1), None)
+    last = next(service.wiring.executions.newest(1), None)
     before = waiting.Baseline.capture(guard, last.id if last else "", overtaken)
     before = replace(before, initiator=somebody())
     try:
@@ -133,16 +133,16 @@ class _Guard:
     """The records of the executions whose progress was shown without their result."""
 
     def active(self) -> str:
-        return self.service.deployments.active() or ""
+        return self.service.wiring.deployments.active() or ""
 
     def executions_after(self, last: str) -> list[str]:
-        newest = self.service.executions.newest(waiting.MAX_EXECUTIONS)
+        newest = self.service.wiring.executions.newest(waiting.MAX_EXECUTIONS)
         return list(takewhile(lambda arn: arn != last, (execution.id for execution in newest)))
 
     def follow(self, execution: str) -> ExecutionRecord:
         from quorumshift.report.read.record import fetch_record
 
-        executions = self.service.executions
+        executions = self.service.wiring.executions
         described = executions.describe(execution)
         is_json = self.options.output == "json"  # then no text summary follows the progress
         described = show_progress(
@@ -154,9 +154,7 @@ class _Guard:
         return record
 
     def is_held(self) -> bool:
-        reader = self.service.node_by_node
-        return bool(reader and reader.hold())
+        return bool(self.service.live.find_hold())
 
     def given_up_since(self, at: float) -> str:
-        reader = self.service.node_by_node
-        return reader.given_up_since(at) if reader else ""
+        return self.service.live.guard_reader.given_up_since(at)

@@ -99,7 +99,7 @@ def check_wait_until(service: Service, point: str | None) -> None:
     if (
         point
         and point not in APPROVAL_WAIT_POINTS
-        and (reason := service.engine.refusals.get("--wait-until"))
+        and (reason := service.wiring.engine.refusals.get("--wait-until"))
     ):
         raise InvalidRequest(
             f"--wait-until {point}: {reason}; use {' or '.join(APPROVAL_WAIT_POINTS)}, "
@@ -161,7 +161,7 @@ def _print_last_lines(service: Service, execution: Execution, task: StoppedTask)
     from quorumshift.report.read.logs import read_last_lines
 
     task_id = arn_suffix(task.failure.task)
-    lines = read_last_lines(service, task.revision, task_id, execution.stopped).splitlines()
+    lines = read_last_lines(service.live, task.revision, task_id, execution.stopped).splitlines()
     excerpt = "\n".join(lines[-_CRASH_LINES:])
     print_result(f"\nThe log of task {task_id} ends with:\n{quote_lines(excerpt).rstrip()}")
 
@@ -200,7 +200,7 @@ def print_execution_result(
     from quorumshift.report.read.record import fetch_record
     from quorumshift.report.render.record import format_record
 
-    record = fetch_record(service.executions, execution)
+    record = fetch_record(service.wiring.executions, execution)
     document = FollowedExecution(record, None if entries is None else tuple(entries))
     put(output_format, document, lambda: format_record(record))
     return exit_code_for(record.ending)
@@ -313,8 +313,8 @@ def _poll_execution(
     while True:
         try:
             # Read the status first, so that a finished execution's history is complete.
-            current = service.executions.describe(execution.id)
-            events = service.executions.history(execution.id, last_event_number)
+            current = service.wiring.executions.describe(execution.id)
+            events = service.wiring.executions.history(execution.id, last_event_number)
             if events:
                 last_event_number = events[-1].number
             entries = [entry for event in events for entry in timeline.add_event(event)]

@@ -1,6 +1,6 @@
 """What ``plan`` and a deployment's preview predict."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from itertools import pairwise
@@ -167,6 +167,7 @@ class DeploymentForecast:
     ``waits``: notes for the preview, mostly on what the deployment would wait for.
     ``busy``: the ID of another deployment that has just started. The other fields are then empty.
     ``may_start_empty``: no member responds, so the deployment starts only if no task has data.
+    ``empty_start_shift``: the traffic shift that then replaces the requested one.
     """
 
     summary: str = ""
@@ -175,6 +176,25 @@ class DeploymentForecast:
     busy: str = ""
     warnings: Sequence[str] = ()
     may_start_empty: bool = False
+    empty_start_shift: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PlanQuery:
+    """What ``plan`` was asked for.
+
+    ``deployment``: its ID, or ``None`` for the one in progress.
+    ``goal``: the colour that should vote, or ``None`` for the deployment's own goal.
+    ``observation_file``: a file to read in place of the cluster, or ``-`` for standard input.
+    ``accepts_unguarded``: whether an ``UnguardedPlan`` will do. It has no JSON form.
+    ``why_no_guard``: explains that the guard isn't installed, or returns an empty string.
+    """
+
+    deployment: str | None
+    goal: Colour | None
+    observation_file: str | None
+    accepts_unguarded: bool
+    why_no_guard: Callable[[], str]
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,7 +20,7 @@ from quorumshift.report.read.snapshots import read_snapshot_status
 def read_nodes(
     service: LiveService, observation: ClusterObservation, *, deploying: bool
 ) -> tuple[tuple[NodeRow, ...], str]:
-    rows = build_node_rows(observation, service.policy, deploying=deploying)
+    rows = build_node_rows(observation, service.wiring.policy, deploying=deploying)
     return rows, format_task_counts(observation)
 
 
@@ -41,15 +41,15 @@ def check_traffic(
     """Return the routing problem between deployments, if any, or why it couldn't be checked."""
     try:
         with readable_errors(service.names):
-            return service.routing_check.find_problem(observation), ""
+            return service.wiring.routing_check.find_problem(observation), ""
     except ObservationFailed as error:
         return None, f"traffic was not checked: {error}"
 
 
 def recommend_repair(service: LiveService, observation: ClusterObservation) -> str:
-    advice = repair.recommend_repair(observation, service.dialect, service.policy)
+    advice = repair.recommend_repair(observation, service.wiring.dialect, service.wiring.policy)
     return advice or repair.recommend_hotfix(
-        observation, service.policy, lambda: _follows_restore(service)
+        observation, service.wiring.policy, lambda: _follows_restore(service)
     )
 
 
@@ -68,7 +68,7 @@ def _follows_restore(service: LiveService) -> bool:
 
 
 def describe_serving(service: LiveService, healthy: Collection[str] | None) -> tuple[str, str]:
-    return service.definitions.live(), service.traffic_meter.describe()
+    return service.wiring.definitions.live(), service.wiring.traffic_meter.describe()
 
 
 def complete_status(service: LiveService, status: Status) -> Status:

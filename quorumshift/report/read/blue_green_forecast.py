@@ -24,6 +24,7 @@ from quorumshift.report.model.forecast import (
     DeploymentForecast,
     HandoverPlan,
     PlanPreview,
+    PlanQuery,
     summarize_handover,
 )
 from quorumshift.report.read.deployment_calls import list_deployment_changes
@@ -35,6 +36,8 @@ if TYPE_CHECKING:
     from quorumshift.domain.request.preview import Preview
     from quorumshift.usecases.revisions import RevisionChoice
 
+FOLLOWS_OTHER_TOOLS: bool = False
+REFUSES_MISSING_ALARMS: bool = True
 _EMPTY_START_WARNING = (
     "no Raft member responds, so this deployment starts only if no task has data. It then ignores "
     "all alarms and sends no test requests. The new tasks stay empty until you run "
@@ -46,21 +49,22 @@ _FULL_DATABASE_WARNING = (
 )
 
 
-def read_plan(service: LiveService) -> HandoverPlan:
+def read_plan(service: LiveService, query: PlanQuery) -> HandoverPlan:
     """Plan the handover for the live cluster, or for the file in ``--observation``."""
     from quorumshift.usecases.handover import excuse_accepted_alarms
 
-    options = service.options
     irreversible = service.configuration.deployment.irreversible
-    if options.observation:
-        deployment, state = None, _read_observation_file(options.observation)
+    if query.observation_file:
+        deployment, state = None, _read_observation_file(query.observation_file)
     else:
-        deployment, state = _observe_live_cluster(service)
+        deployment, state = _observe_live_cluster(service, query.deployment)
         if deployment:
-            irreversible = service.deployments.describe(deployment).irreversible
+            irreversible = service.wiring.deployments.describe(deployment).irreversible
     state = excuse_accepted_alarms(state)
-    goal = Colour(options.goal) if options.goal else state.goal
-    plan_preview = preview_handover(state.cluster, goal, service.dialect, service.policy)
+    goal = query.goal or state.goal
+    plan_preview = preview_handover(
+        state.cluster, goal, service.wiring.dialect, service.wiring.policy
+    )
     # `imagined` has the green tasks that the plan assumes, because they don't exist yet.
     is_next_deployment = (
         plan_preview.imagined and plan_preview.safe and not (deployment or state.busy)
@@ -93,7 +97,7 @@ def _list_planned_changes(plan_preview: PlanPreview, service: LiveService) -> tu
     configuration = service.configuration
     return list_deployment_changes(
         plan_preview.plan.path,
-        service.blue_green,
+        service.wiring.blue_green,
         has_build=bool(configuration.build_project),
         saves_snapshots=bool(configuration.raft.snapshot_days),
         has_lambda_checks=any(check.function for check in configuration.checks),
@@ -110,9 +114,11 @@ def _read_observation_file(path: str) -> ClusterState:
         raise InvalidRequest(f"{source}: not a valid observation: {problem}") from None
 
 
-def _observe_live_cluster(service: LiveService) -> tuple[str | None, ClusterState]:
+def _observe_live_cluster(
+    service: LiveService, requested: str | None
+) -> tuple[str | None, ClusterState]:
     """Return the ID of the requested or running deployment, if any, and the cluster's state."""
-    deployment = service.options.deployment or service.observe.under_way()
+    deployment = requested or service.observe.under_way()
     state = service.look(deployment)
     if state.busy:  # a deployment started after we queried the engine
         return state.busy, service.look(state.busy)
@@ -120,11 +126,21 @@ def _observe_live_cluster(service: LiveService) -> tuple[str | None, ClusterStat
 
 
 def find_previous_revision(service: LiveService) -> str:
-    return service.definitions.resolve(PREVIOUS)
+    return service.wiring.definitions.resolve(PREVIOUS)
 
 
 def is_repair(service: LiveService, request: Request) -> bool:
     return False
+
+
+def excuse_degraded_alarms(
+    service: LiveService, *, is_deploying: bool
+) -> tuple[list[str], list[str]]:
+    ignored = [] if is_deploying else service.wiring.find_blue_alarms()
+    names = f" ({', '.join(ignored)})" if ignored else ""
+    return ignored, [
+        f"the old nodes need only a quorum, and their target group's alarms are ignored{names}"
+    ]
 
 
 def forecast_deployment(service: LiveService, request: Request) -> DeploymentForecast:
@@ -133,25 +149,31 @@ def forecast_deployment(service: LiveService, request: Request) -> DeploymentFor
         return DeploymentForecast(busy=state.busy)
     observation, warnings = state.cluster, []
     if _may_start_empty(request, observation):
-        return DeploymentForecast(warnings=[_EMPTY_START_WARNING], may_start_empty=True)
+        return DeploymentForecast(
+            warnings=[_EMPTY_START_WARNING],
+            may_start_empty=True,
+            empty_start_shift=service.wiring.blue_green.all_at_once,
+        )
     if request.allow_degraded and accepts_full_database(observation):
         observation, warnings = excuse_full_database(observation), [_FULL_DATABASE_WARNING]
     verdict = service.verdict(observation)
-    reason = suggest_override(verdict.sentence, observation, service.policy)
+    reason = suggest_override(verdict.sentence, observation, service.wiring.policy)
     refusals = [reason] if verdict.decision is Decision.ABORT else []
     waits = (
         [f"the deployment will wait for the cluster to settle: {reason}"]
         if verdict.decision is Decision.WAIT
         else []
     )
-    if request.allow_degraded and is_degraded(observation, service.policy):
+    if request.allow_degraded and is_degraded(observation, service.wiring.policy):
         evidence = verdict.evidence
         refusals = []
         waits = [
             f"the cluster is degraded (healthy voters: {len(evidence.healthy)}, needed for a "
             f"quorum: {evidence.quorum})"
         ]
-    plan_preview = preview_handover(observation, Colour.GREEN, service.dialect, service.policy)
+    plan_preview = preview_handover(
+        observation, Colour.GREEN, service.wiring.dialect, service.wiring.policy
+    )
     if plan_preview.plan.decision is PlanDecision.BLOCKED and not refusals:
         refusals.append(f"the vote handover is blocked: {plan_preview.plan.sentence}")
     summary = f"{summarize_handover(plan_preview)}; `quorumshift plan` shows each step"
@@ -189,7 +211,7 @@ def _add_advice(
         warnings.append(f"{problem.cause}. Before you deploy, {problem.fix}")
     if check_error:
         notes.append(check_error)
-    repair = recommend_repair(observation, service.dialect, service.policy)
+    repair = recommend_repair(observation, service.wiring.dialect, service.wiring.policy)
     if repair and refusals:
         refusals[-1] += f" Next: {repair}"
     elif repair and forecast.waits:
@@ -205,7 +227,7 @@ def complete_preview(
     file: Mapping[str, Any] | None,
 ) -> Preview:
     """Add the traffic shifts and how long blue stays afterwards."""
-    traffic_plan = service.blue_green.traffic_plan(service.context)
+    traffic_plan = service.wiring.blue_green.traffic_plan(service.wiring.context)
     steps = traffic_plan.steps(preview.config)
     minutes = traffic_plan.termination_minutes()
     if not (request.ignore_alarms or preview.irreversible):

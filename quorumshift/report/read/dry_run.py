@@ -38,8 +38,10 @@ class _RemoteObserver(HealthWait):
     """Observes the cluster through the ``Observe`` function."""
 
     def __init__(self, service: LiveService) -> None:
-        contract = service.dialect.limited_contract
-        super().__init__(lambda _: service.look().cluster, contract, service.clock, service.policy)
+        contract = service.wiring.dialect.limited_contract
+        super().__init__(
+            lambda _: service.look().cluster, contract, service.wiring.clock, service.wiring.policy
+        )
         self._service = service
 
     def compare(self, seen: ClusterObservation) -> Comparison | None:
@@ -68,8 +70,12 @@ def find_refusal(
             _verify(service, checked, revision)
         if service.configuration.is_blue_green:
             if not request.allow_degraded:
-                _check_if_permitted(service, "the handovers", service.preflight.refuse_handover)
-            service.blue_green.check_start(service.context, service.configuration, new)
+                _check_if_permitted(
+                    service, "the handovers", service.wiring.preflight.refuse_handover
+                )
+            service.wiring.blue_green.check_start(
+                service.wiring.context, service.configuration, new
+            )
     except (*_REFUSALS, ClusterUnsafe, ClusterUnsettled) as refusal:
         return str(refusal)
     return ""
@@ -101,8 +107,8 @@ def _verify(service: LiveService, request: Request, revision: RevisionChange) ->
 
     RaftVerifier(
         observer=_RemoteObserver(service).allow_degraded(bool(request.allow_degraded)),
-        find_active_deployment=lambda: service.deployments.active(),
-        read_alarms=lambda: service.alarms.describe(),
+        find_active_deployment=lambda: service.wiring.deployments.active(),
+        read_alarms=lambda: service.wiring.alarms.describe(),
         find_blue_alarms=list,
         search_for_data=lambda: None,
         list_other_routes=list_other_routes,

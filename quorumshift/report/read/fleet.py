@@ -72,7 +72,7 @@ def observe_fleet(service: LiveService) -> FleetState:
                 state.cluster,
                 services,
                 state.busy,
-                apply_deployed_lock_minutes(service.policy, state),
+                apply_deployed_lock_minutes(service.wiring.policy, state),
             )
     raise ObservationFailed("tasks started or stopped during the cluster check; try again")
 
@@ -95,7 +95,7 @@ def build_guard_inputs(
     unguarded_voters = find_unguarded_voters(
         cluster, Identity(), services, managed=settings.manages_members
     )
-    analysis = analyse_cluster(cluster, service.dialect, service.policy)
+    analysis = analyse_cluster(cluster, service.wiring.dialect, service.wiring.policy)
     observation = Observation(
         analysis, services, tuple(service_tasks), state, outsiders=unguarded_voters
     )
@@ -164,7 +164,7 @@ def predict_deployment(
     return preview_rolling_deployment(
         state.cluster,
         simulate_deployment(state.services, deployed_services),
-        service.dialect,
+        service.wiring.dialect,
         state.policy,
         managed=service.settings.manages_members,
         under_way=bool(state.busy),
@@ -202,7 +202,7 @@ def add_service_details(
     service_by_task = {
         task: ecs_service.name for ecs_service in services for task in ecs_service.tasks
     }
-    revisions = service.service.revisions()
+    revisions = service.wiring.service.revisions()
     task_by_address = {row.address: row.task for row in rows}
     own_service_by_task = {
         task: ecs_service.name

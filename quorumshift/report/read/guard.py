@@ -33,7 +33,7 @@ def read_nodes(
     service: LiveService, observation: ClusterObservation, *, deploying: bool
 ) -> tuple[tuple[NodeRow, ...], str]:
     rows = build_node_rows(
-        observation, service.policy, deploying=deploying, why_released=RELEASED_REASON
+        observation, service.wiring.policy, deploying=deploying, why_released=RELEASED_REASON
     )
     rows = add_service_details(service, service.guard_reader.services(), rows)
     return rows, format_task_counts(observation, all_serve=True)

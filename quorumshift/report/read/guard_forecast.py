@@ -30,6 +30,7 @@ from quorumshift.guard.other_nodes import OtherNodes
 from quorumshift.report.model.forecast import (
     DeploymentForecast,
     PlanPreview,
+    PlanQuery,
     RollingPlan,
     UnguardedPlan,
     summarize_replacement_order,
@@ -55,26 +56,29 @@ if TYPE_CHECKING:
     from quorumshift.usecases.revisions import RevisionChoice
 
 
-def read_plan(service: LiveService) -> RollingPlan | UnguardedPlan:
-    options = service.options
+FOLLOWS_OTHER_TOOLS: bool = True
+REFUSES_MISSING_ALARMS: bool = False
+
+
+def read_plan(service: LiveService, query: PlanQuery) -> RollingPlan | UnguardedPlan:
     if service.settings.observe_only:
         service.warn(
             f"{NOT_GUARDED} This plan shows what the guard would do if you turned off "
             "deployment.observe_only."
         )
-    if options.goal:
+    if query.goal:
         raise InvalidRequest("--goal applies only to blue/green deployments; remove this option")
-    if options.observation:
+    if query.observation_file:
         raise InvalidRequest(
             "--observation applies only to blue/green deployments, because the file lacks "
             "the ECS service data that a rolling plan needs; remove this option"
         )
     with readable_errors(service.names):
-        if options.output == "text" and not _is_installed(service):
+        if query.accepts_unguarded and not _is_installed(service):
             return _read_unguarded_plan(service)
-        if why := service.why_no_guard():
+        if why := query.why_no_guard():
             raise ObservationFailed(why)
-        return _read_installed_plan(service)
+        return _read_installed_plan(service, query.deployment)
 
 
 def _is_installed(service: LiveService) -> bool:
@@ -86,12 +90,11 @@ def _is_installed(service: LiveService) -> bool:
     return True
 
 
-def _read_installed_plan(service: LiveService) -> RollingPlan:
+def _read_installed_plan(service: LiveService, requested: str | None) -> RollingPlan:
     """Plan the rest of the active deployment, or else a new deployment of every service."""
-    requested = service.options.deployment
     hold = service.find_hold()
     state = observe_fleet(service)
-    active = service.deployments.describe(state.busy) if state.busy else None
+    active = service.wiring.deployments.describe(state.busy) if state.busy else None
     # A rollback is shown under the ID of the deployment that it undoes.
     deployment = (active.undoes or active.id) if active else None
     if requested not in (None, deployment):
@@ -106,10 +109,10 @@ def _read_installed_plan(service: LiveService) -> RollingPlan:
         stopped=bool(hold or (active and active.undoes)),
         irreversible=(active or service.configuration.deployment).irreversible,
     )
-    execution = service.executions.latest() if active else None
+    execution = service.wiring.executions.latest() if active else None
     if execution and execution.running:
         # Only the execution knows whether it's waiting for a bake, an approval or the like.
-        data = ExecutionData.read(service.executions.read_position(execution.id).document)
+        data = ExecutionData.read(service.wiring.executions.read_position(execution.id).document)
         plan_preview = _apply_active_gate(plan_preview, read_progress(data))
     duration_text = ""
     if plan_preview.safe and not active:
@@ -172,6 +175,12 @@ def is_repair(service: LiveService, request: Request) -> bool:
     return service.guard_reader.is_repair(request)
 
 
+def excuse_degraded_alarms(
+    service: LiveService, *, is_deploying: bool
+) -> tuple[list[str], list[str]]:
+    return [], []
+
+
 def forecast_deployment(service: LiveService, request: Request) -> DeploymentForecast:
     """An unhealthy cluster doesn't always cause a refusal. The guard can accept a fix during an
     outage or an unlock, and a failed node may be the very reason for a rollback."""
@@ -179,7 +188,7 @@ def forecast_deployment(service: LiveService, request: Request) -> DeploymentFor
     if state.busy:
         return DeploymentForecast(busy=state.busy)
     verdict = service.verdict(state.cluster)
-    rows = build_node_rows(state.cluster, service.policy, deploying=False)
+    rows = build_node_rows(state.cluster, service.wiring.policy, deploying=False)
     names = get_stable_names(add_service_details(service, state.services, rows))
     reason = replace_addresses_with_names(verdict.sentence, names)
     is_unhealthy = verdict.decision is not Decision.PROCEED
@@ -234,7 +243,7 @@ def prepare_verification(
     is_exempt = (
         can_deploy_while_unhealthy(*build_guard_inputs(service, state.cluster, state.services))
         or is_repair(service, request)
-        or (request.allow_degraded and is_degraded(state.cluster, service.policy))
+        or (request.allow_degraded and is_degraded(state.cluster, service.wiring.policy))
     )
     return None if is_exempt else replace(request, allow_degraded=False)
 
@@ -252,7 +261,7 @@ def _list_services_to_deploy(service: LiveService, request: Request) -> Sequence
     revision = (
         find_previous_revision(service)
         if requested_revision == PREVIOUS
-        else service.definitions.resolve(requested_revision)
+        else service.wiring.definitions.resolve(requested_revision)
     )
     state = deployments.read_full_state(services)
     return list_services_to_roll_back(
@@ -299,7 +308,7 @@ def _check_other_services(
     state = service.guard_deployments.read_full_state(services)
     if not (file or edits_first_service(state, services, request, choice.base)):
         return preview
-    contents = file or service.definitions.contents(choice.base, choice.image)
+    contents = file or service.wiring.definitions.contents(choice.base, choice.image)
     new_definition = {key: value for key, value in contents.items() if key != "tags"}
     others = OtherNodes(service.guard_deployments.definitions, state, services, new_definition)
     if request.every_node:

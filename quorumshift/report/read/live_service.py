@@ -1,17 +1,18 @@
 """The access to a deployed service that the readers need."""
 
-import argparse
-from abc import ABC, abstractmethod
+from collections.abc import Callable
 from functools import cached_property
 from typing import TYPE_CHECKING, cast
 
+from quorumshift.config.settings import LISTENER_VARIABLE, Settings
+from quorumshift.domain.cluster.health import Verdict, assess_health
 from quorumshift.wiring import Wiring
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.account import Account
+    from quorumshift.adapters.aws.client import Client
     from quorumshift.adapters.aws.functions import ObserveFunction
     from quorumshift.config import Configuration
-    from quorumshift.domain.cluster.health import Verdict
     from quorumshift.domain.cluster.observation import ClusterObservation
     from quorumshift.domain.cluster.state import ClusterState
     from quorumshift.guard.command_ports import Hold, RollingServices
@@ -19,56 +20,72 @@ if TYPE_CHECKING:
     from quorumshift.names import Names
 
 
-class LiveService(Wiring, ABC):
-    """A deployed service, reached with the operator's credentials. The CLI's ``Service`` chooses
-    its configuration."""
+class LiveService:
+    """A deployed service, reached with the operator's credentials. It keeps one configuration,
+    because the adapters in ``wiring`` keep the settings that they were built with."""
 
-    options: argparse.Namespace
-    configuration: Configuration
-    names: Names
-    installed_environment = ""
-    """The ``environment.name`` of the stacks, if it's known."""
-    stack_version = ""
-    """The version in the deployment stack's template, if it's known."""
+    def __init__(
+        self,
+        configuration: Configuration,
+        names: Names,
+        *,
+        installed_environment: str,
+        get_account: Callable[[], Account],
+        client: Callable[..., Client],
+        warn: Callable[[str], None],
+    ) -> None:
+        """``installed_environment`` is the stacks' ``environment.name``, or empty if unknown.
+        ``warn`` tells the operator about a problem that doesn't stop the command."""
+        self.configuration = configuration
+        self.names = names
+        self.installed_environment = installed_environment
+        self._get_account = get_account
+        self.client = client
+        self.warn = warn
+        self.settings = Settings.unprovisioned(configuration)
+        self.wiring = Wiring(
+            self.settings,
+            client,
+            is_command=True,
+            locate=self._locate,
+            deployed_listener=lambda: self.observe.read_variables().get(LISTENER_VARIABLE, ""),
+        )
 
-    @abstractmethod
-    def warn(self, text: str) -> None:
-        """Tell the operator about a problem that doesn't stop the command."""
-
-    @abstractmethod
-    def why_no_guard(self) -> str:
-        """Explain that the guard isn't installed. Return an empty string if it is, or may be."""
-
-    @cached_property
+    @property
     def account(self) -> Account:
-        """The account and region of the service."""
-        from quorumshift.adapters.aws.account import Account
+        """The service's account and Region. ``plan --observation`` runs without one."""
+        return self._get_account()
 
-        return Account(self.names, self.options.region, self.options.profile)
+    def _locate(self, resource: str) -> str:
+        if resource == "repository":
+            return self.account.repository(self.names.repository)
+        return self.account.arn("states", f"stateMachine:{getattr(self.names, resource)}")
 
     @cached_property
     def observe(self) -> ObserveFunction:
         """The function that observes the cluster. If it is inactive, a poll waits for it."""
         from quorumshift.adapters.aws.functions import ObserveFunction
 
-        return ObserveFunction(self.client("lambda"), self.deployments, self.names, self.warn)
+        return ObserveFunction(
+            self.client("lambda"), self.wiring.deployments, self.names, self.warn
+        )
 
     @cached_property
     def observe_at_once(self) -> ObserveFunction:
         """Like ``observe``, but a call fails instead of waiting if the function is inactive."""
         from quorumshift.adapters.aws.functions import ObserveFunction
 
-        return ObserveFunction(self.client("lambda"), self.deployments, self.names)
+        return ObserveFunction(self.client("lambda"), self.wiring.deployments, self.names)
 
     @property
     def guard_reader(self) -> RollingServices:
         """The reader of the guard's state. The service must have a guard."""
-        return cast("RollingServices", self.node_by_node)
+        return cast("RollingServices", self.wiring.node_by_node)
 
     @property
     def guard_deployments(self) -> RollingDeployments:
         """The guard's deployments and stored state. The service must have a guard."""
-        return cast("RollingDeployments", self.deployments)
+        return cast("RollingDeployments", self.wiring.deployments)
 
     def look(self, deployment: str | None = None) -> ClusterState:
         """Observe the cluster once, optionally for a deployment. Raises ``ObservationFailed``."""
@@ -76,10 +93,8 @@ class LiveService(Wiring, ABC):
 
     def verdict(self, observation: ClusterObservation) -> Verdict:
         """Judge the cluster's health from one observation."""
-        from quorumshift.domain.cluster.health import assess_health
-
-        return assess_health(observation, self.policy, self.dialect.limited_contract)
+        return assess_health(observation, self.wiring.policy, self.wiring.dialect.limited_contract)
 
     def find_hold(self) -> Hold | None:
         """Return the held deployment, if any. Only a guard holds deployments."""
-        return guard.hold() if (guard := self.node_by_node) else None
+        return guard.hold() if (guard := self.wiring.node_by_node) else None

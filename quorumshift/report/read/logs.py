@@ -94,7 +94,7 @@ class LogReader:
         """Add the selected tasks that aren't known yet."""
         tasks = self._list_ecs_tasks(now)
         if execution := self._query.execution:
-            for event in self._service.executions.history(execution.id, self._last_event):
+            for event in self._service.wiring.executions.history(execution.id, self._last_event):
                 self._timeline.add_event(event)
                 self._last_event = event.number
             seen = self._timeline.tasks.values()
@@ -142,7 +142,7 @@ class LogReader:
         services_by_source: dict[LogSource, list[str]] = {}
         for name in service.settings.ecs_services:
             described = describe(service.client("ecs"), service.names.cluster, name)
-            revision = described.get("taskDefinition") or service.definitions.live()
+            revision = described.get("taskDefinition") or service.wiring.definitions.live()
             source = self._find_source(arn_suffix(revision))
             if source:
                 services_by_source.setdefault(source, []).append(name)
@@ -162,9 +162,9 @@ class LogReader:
     def _read_past_tasks(self) -> dict[str, LoggedTask]:
         """Return the tasks that executions saw, back to the last one before the query starts."""
         tasks: dict[str, LoggedTask] = {}
-        for execution in self._service.executions.newest(_MAX_EXECUTIONS):
+        for execution in self._service.wiring.executions.newest(_MAX_EXECUTIONS):
             timeline = Timeline()
-            for event in self._service.executions.history(execution.id):
+            for event in self._service.wiring.executions.history(execution.id):
                 timeline.add_event(event)
             tasks = timeline.tasks | tasks
             if execution.started < self._query.since:
@@ -175,7 +175,7 @@ class LogReader:
         """Return where a revision's tasks log, or ``None`` if we can't read that."""
         if not revision:
             return None
-        definitions = self._service.definitions
+        definitions = self._service.wiring.definitions
         contents = definitions.contents(revision)
         containers = {one["name"]: one for one in contents["containerDefinitions"]}
         name = self._query.container or definitions.container_name(contents)
@@ -197,6 +197,6 @@ def read_last_lines(service: LiveService, revision: str, task: str, until: float
     that the caller is reporting, so this returns the reason instead."""
     try:
         with readable_errors(service.names):
-            return service.task_logs(revision).read_tail(task, until)
+            return service.wiring.task_logs(revision).read_tail(task, until)
     except QuorumshiftError as error:
         return f"(could not read the task's log: {error})"

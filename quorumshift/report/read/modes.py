@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from quorumshift.report.model.forecast import (
         DeploymentForecast,
         HandoverPlan,
+        PlanQuery,
         RollingPlan,
         UnguardedPlan,
     )
@@ -56,15 +57,27 @@ class StatusReader(Protocol):
 class Forecaster(Protocol):
     """Predicts deployments, for ``plan`` and for a deployment's preview."""
 
-    def read_plan(self, service: LiveService) -> HandoverPlan | RollingPlan | UnguardedPlan:
-        """Plan the rest of the active deployment, or else the next one, according to the options of
-        ``plan``. Raises ``InvalidRequest`` if they don't apply."""
+    FOLLOWS_OTHER_TOOLS: bool
+    """Whether a deployment that another tool starts gets an execution too."""
+    REFUSES_MISSING_ALARMS: bool
+    """Whether a new version is refused while one of its alarms doesn't exist."""
+
+    def read_plan(
+        self, service: LiveService, query: PlanQuery
+    ) -> HandoverPlan | RollingPlan | UnguardedPlan:
+        """Plan the rest of the active deployment, or else the next one. Raises ``InvalidRequest``
+        if ``query`` doesn't apply to the mode."""
 
     def find_previous_revision(self, service: LiveService) -> str:
         """Return the ARN of the revision that ``rollback`` deploys. Raises ``InvalidRequest``."""
 
     def is_repair(self, service: LiveService, request: Request) -> bool:
         """Return whether the request may deploy despite an unhealthy cluster or firing alarms."""
+
+    def excuse_degraded_alarms(
+        self, service: LiveService, *, is_deploying: bool
+    ) -> tuple[list[str], list[str]]:
+        """Return the names of the alarms that ``--allow-degraded`` ignores, and any notes."""
 
     def forecast_deployment(self, service: LiveService, request: Request) -> DeploymentForecast:
         """Predict whether a deployment would start now, wait or be refused."""

@@ -16,7 +16,7 @@ def fetch_restores(service: LiveService, since: float) -> list[CompletedRestore]
         return []
     try:
         with readable_errors(service.names):
-            restores = service.completed_restores.newest_first(since)
+            restores = service.wiring.completed_restores.newest_first(since)
             return [restore for restore in restores if restore.at >= since]
     except QuorumshiftError as error:
         service.warn(f"Could not list the restores: {error}")

@@ -92,7 +92,7 @@ def read_snapshot_status(service: LiveService) -> SnapshotStatus | None:
     snapshots, is_daily = _read_bucket(service)
     if snapshots is None:
         return None
-    now = service.clock.now()
+    now = service.wiring.clock.now()
     newest = next(iter(list_default_candidates(snapshots)), None)
     age = max(0, round(compute_snapshot_age(newest, now))) if newest else None
     if not is_daily:
@@ -101,7 +101,7 @@ def read_snapshot_status(service: LiveService) -> SnapshotStatus | None:
     # If the cause of a failure can't be read, the snapshot's age is enough.
     with contextlib.suppress(QuorumshiftError), readable_errors(service.names):
         if service.configuration.is_blue_green:
-            failure = service.backup_log.describe_failure()
+            failure = service.wiring.backup_log.describe_failure()
         elif last_backup := service.guard_deployments.store.named(Journal.BACKUP).read():
             failure = why_missing(last_backup, now)
     raft = service.configuration.raft

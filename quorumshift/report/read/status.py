@@ -46,17 +46,17 @@ class ClusterReading(NamedTuple):
 
 def read_status(service: LiveService) -> Status:
     reader = choose_status_reader(service)
-    active = service.deployments.active()
-    deployment = service.deployments.describe(active) if active else None
+    active = service.wiring.deployments.active()
+    deployment = service.wiring.deployments.describe(active) if active else None
     health, advice, busy = read_cluster(service, deployment)
     if busy:  # a deployment started after we queried the engine
-        deployment = service.deployments.describe(busy)
+        deployment = service.wiring.deployments.describe(busy)
     running = last = None
-    if latest := service.executions.latest():
-        record = fetch_record(service.executions, latest)
+    if latest := service.wiring.executions.latest():
+        record = fetch_record(service.wiring.executions, latest)
         running, last = (record, None) if latest.running else (None, record)
     revision, users = reader.describe_serving(service, _list_healthy_tasks(health))
-    image = revision and service.definitions.image(revision)
+    image = revision and service.wiring.definitions.image(revision)
     tags = _read_image_tags(service, image)
     status = Status(
         service=service.names.service,
@@ -101,7 +101,7 @@ def read_cluster(service: LiveService, deployment: Deployment | None = None) -> 
     verdict = service.verdict(observation)
     tolerance = verdict.evidence.tolerance
     has_quorum = verdict.evidence.leader and tolerance is not None and tolerance >= 0
-    policy = apply_deployed_lock_minutes(service.policy, state)
+    policy = apply_deployed_lock_minutes(service.wiring.policy, state)
     health = ClusterHealth(
         quorum=True if has_quorum else None,
         tolerance=tolerance if has_quorum else None,
@@ -149,7 +149,7 @@ def _read_image_tags(service: LiveService, image: str) -> list[str] | None:
 
 def _read_stage(service: LiveService, deployment: Deployment) -> ActiveDeployment:
     begun = [stage.name for stage in deployment.stages if stage.status is not StageStatus.PENDING]
-    waits = service.approver.find_pending_pause(deployment.id) if deployment.approve else ""
+    waits = service.wiring.approver.find_pending_pause(deployment.id) if deployment.approve else ""
     return ActiveDeployment(deployment, begun[-1] if begun else None, waits)
 
 
@@ -157,7 +157,7 @@ def _read_due_plan(service: LiveService, nodes: Sequence[NodeRow]) -> DuePlan | 
     """Return the reconciler's last plan, without the nodes that are gone."""
     plan = None
     with contextlib.suppress(Transient):
-        plan = next(service.due_plans.newest_first(time.time() - MAX_PLAN_AGE_SECONDS), None)
+        plan = next(service.wiring.due_plans.newest_first(time.time() - MAX_PLAN_AGE_SECONDS), None)
     if plan is None or not plan.is_recent(time.time()):
         return None
     remaining = tuple(due for due in plan.nodes if any(row.task == due.task for row in nodes))
@@ -170,8 +170,8 @@ def describe_pending_settings(service: LiveService) -> str:
         return ""
     try:
         with readable_errors(service.names):
-            live = service.definitions.live()
-            stack = StackSettings(service.definitions, live, MAX_REVISIONS_FOR_ADVICE)
+            live = service.wiring.definitions.live()
+            stack = StackSettings(service.wiring.definitions, live, MAX_REVISIONS_FOR_ADVICE)
             return stack.describe_pending()
     except QuorumshiftError as error:
         service.warn(f"Could not check for pending settings: {error}")
@@ -182,10 +182,12 @@ def check_alarms(service: LiveService, status: Status) -> Status:
     """Add the alarms, including any that a deployment ignores or that are off in the engine."""
     configuration = service.configuration
     ours = service.names.alarms if configuration.is_blue_green else ()
-    context = service.context._replace(client=lambda name: service.client(name, _READ_SECONDS))
+    context = service.wiring.context._replace(
+        client=lambda name: service.client(name, _READ_SECONDS)
+    )
     try:
         with readable_errors(service.names):
-            alarms = service.engine.alarms(context).describe()
+            alarms = service.wiring.engine.alarms(context).describe()
             names = {*ours, *configuration.alarms.own, *(alarm.name for alarm in alarms)}
             if names != {alarm.name for alarm in alarms if not alarm.off}:
                 everything = AlarmConfiguration(tuple(sorted(names)), off=False)

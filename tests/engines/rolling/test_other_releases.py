@@ -112,7 +112,8 @@ def test_unlock_warns_that_a_guard_without_a_table_may_lock_the_nodes_again(clus
 def build_service(version, running=False):
     execution = SimpleNamespace(name="r-1", running=running)
     options = SimpleNamespace(config=None, region=None, profile=None, guard=None, name=None)
-    return Mock(stack_version=version, options=options, executions=Mock(latest=lambda: execution))
+    wiring = Mock(executions=Mock(latest=lambda: execution))
+    return Mock(stack_version=version, options=options, wiring=wiring)
 
 
 @pytest.mark.parametrize(

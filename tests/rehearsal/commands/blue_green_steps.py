@@ -270,9 +270,9 @@ def post_page_action(stage: Stage, action: str) -> str:
     """Send a button's request to the latest deployment's live page, and return the response
     message."""
     service = Service(build_parser().parse_args(["watch", "--config", str(stage.described)]))
-    execution = next(service.executions.newest(1))
+    execution = next(service.wiring.executions.newest(1))
     with contextlib.closing(WebView(service, execution)) as view:
-        for event in service.executions.history(execution.id):
+        for event in service.wiring.executions.history(execution.id):
             view.model.add_event(event)
         view.show(view.model.read_scene(execution, time.time()), [])
         address = urlsplit(view.url)

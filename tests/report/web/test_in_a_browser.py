@@ -285,9 +285,11 @@ def test_deployment_can_be_approved_with_the_keyboard_after_a_confirmation(page:
         installed_environment="prod",
         why_other_release=lambda: "",
         options=SimpleNamespace(config="quorumshift.toml", region=None, profile=None),
-        handover_histories=SimpleNamespace(read_new_events=lambda _: []),
-        deployments=SimpleNamespace(active=lambda: which[-1]),
-        approver=SimpleNamespace(decide=decide),
+        wiring=SimpleNamespace(
+            handover_histories=SimpleNamespace(read_new_events=lambda _: []),
+            deployments=SimpleNamespace(active=lambda: which[-1]),
+            approver=SimpleNamespace(decide=decide),
+        ),
     )
     with contextlib.closing(WebView(service, running)) as view:
         for event in deploy:

@@ -314,12 +314,14 @@ class _Installation:
     def _is_protected(self, cluster: ClusterStatus) -> bool:
         """Return whether the cluster has a quorum and its voters are locked. If ``raft.reconcile``
         is false, voters are locked only during deployments, so a quorum is enough."""
-        return cluster.has_quorum and (cluster.all_locked or not self._service.policy.reconcile)
+        return cluster.has_quorum and (
+            cluster.all_locked or not self._service.wiring.policy.reconcile
+        )
 
     def _describe_cluster(self, cluster: ClusterStatus) -> str:
         locks = cluster.describe_locks()
         if self._is_ready(cluster):
-            if not self._service.policy.reconcile:
+            if not self._service.wiring.policy.reconcile:
                 locks = "is locked only during deployments, because raft.reconcile is false"
             return f"Installed: the cluster has a quorum, and {locks}."
         problem = cluster.error or (locks if cluster.has_quorum else "the cluster has no quorum")

@@ -36,10 +36,7 @@ def read_stacks(installer: Installer) -> ServiceStacks:
 
 def copy_with_deployed_configuration(service: Service) -> Service:
     """Return a copy of ``service`` that uses the stacks' configuration, because the configuration
-    file may have been edited.
-
-    Call this before using any of ``service``'s adapters, or the copy shares the cached ones.
-    """
+    file may have been edited."""
     deployed = copy.copy(service)
     deployed.use_deployed_configuration()
     return deployed
@@ -47,8 +44,9 @@ def copy_with_deployed_configuration(service: Service) -> Service:
 
 def check_no_deployment(deployed: Service) -> list[Obstacle]:
     """Return an obstacle if an execution or a deployment is in progress, whoever started it."""
-    execution = deployed.executions.latest()
-    name = execution.name if execution and execution.running else deployed.deployments.active()
+    wiring = deployed.wiring
+    execution = wiring.executions.latest()
+    name = execution.name if execution and execution.running else wiring.deployments.active()
     if not name:
         return []
     status_command = command_line("status", deployed.options, with_file=True)

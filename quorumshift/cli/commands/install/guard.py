@@ -62,7 +62,7 @@ class GuardInstaller(Installer):
         installed_config = find_stored_configuration(service.installed)
         self.changed_keys = find_changed_keys(installed_config, service.configuration)
         was_observe_only = bool(installed_config and installed_config.deployment.observe_only)
-        self.observes = bool(service.settings.observe_only)
+        self.observes = bool(service.wiring.settings.observe_only)
         self.starts_guarding = was_observe_only and not self.observes
         self.stops_guarding = (
             self.observes and service.installed is not None and not was_observe_only
@@ -102,7 +102,7 @@ class GuardInstaller(Installer):
         if not is_too_old(version):
             return ""
         try:
-            execution = self.service.executions.latest()
+            execution = self.service.wiring.executions.latest()
         except Exception as error:
             if find_aws_error_code(error) != "StateMachineDoesNotExist":
                 raise
@@ -223,7 +223,7 @@ def _find_retained_log_group(installer: GuardInstaller, guard_stack: Existing | 
     # "Evidence" begins the log group's logical ID in the template.
     if any(entry.resource.startswith("Evidence") for entry in resources):
         return ""
-    name = installer.service.settings.evidence_group
+    name = installer.service.wiring.settings.evidence_group
     logs = installer.service.client("logs")
     log_groups = paginate(logs.describe_log_groups, "logGroups", logGroupNamePrefix=name)
     return name if any(group["logGroupName"] == name for group in log_groups) else ""
@@ -254,7 +254,7 @@ def _change_stacks(
     """
 
     def observe_cluster() -> ClusterObservation:
-        return installer.service.observe.observe(None).cluster
+        return installer.service.live.observe.observe(None).cluster
 
     old_keys = installer.bucket.list_keys() or set()
     with contextlib.ExitStack() as cleanup:
@@ -337,7 +337,7 @@ def _finish_observe_only(
     """
     if not installer.options.dry_run:
         invoke_function(installer.service.client("lambda"), installer.service.names, KEEP, "{}")
-    nodes = read_cluster(installer.service).health.nodes or ()
+    nodes = read_cluster(installer.service.live).health.nodes or ()
     return installer.print_result(ending, changes, f"Installed. {NOT_GUARDED}", nodes)
 
 
@@ -369,9 +369,8 @@ def _finish_guarded(
     if can_back_up and (no_backup := back_up_installation(service, is_first=installer.is_first)):
         message, exit_code = no_backup, ExitCode.BROKEN
     elif cluster.all_locked:
-        notes += wrap_with_prefix(
-            "", f"A deployment takes {estimate_deployment_time(service).text}.", get_page_width()
-        )
+        estimate = estimate_deployment_time(service.live)
+        notes += wrap_with_prefix("", f"A deployment takes {estimate.text}.", get_page_width())
         message = f"Guarded: {locks}. You can deploy as usual."
         if cluster.is_deploying:
             message = f"Guarded: {locks}. A deployment is unfinished; see `quorumshift status`."
@@ -409,7 +408,7 @@ def uninstall(service: Service) -> int:
         )
     guard = installer.read_installed_service(guard_stack)  # raises if a CDK app manages it
     changes = installer.stacks.resources(guard_stack)
-    if refusal := why_uninstall_must_wait(installer.service):
+    if refusal := why_uninstall_must_wait(installer.service.live):
         return installer.print_result(StackEnding.REFUSED, (), refusal)
     installed = find_stored_configuration(service.installed) or service.configuration
     is_running = guard is not None and has_services(service.client("ecs"), guard)
@@ -418,7 +417,7 @@ def uninstall(service: Service) -> int:
     if ending := installer.preview_and_ask(changes):
         return installer.print_result(ending, changes, "Nothing was changed.")
     # Check again, because the prompt may have taken a long time.
-    if refusal := why_uninstall_must_wait(installer.service):
+    if refusal := why_uninstall_must_wait(installer.service.live):
         return installer.print_result(StackEnding.REFUSED, (), refusal)
     if not installer.observes:  # an observe-only guard sets no locks
         tell(build_overruler(installer.service).unlock_for_removal(somebody()))

@@ -36,9 +36,8 @@ def run_doctor(service: Service, *, is_update: bool, is_first: bool) -> str:
     groups = doctor.run_checks(service)
     skipped = service.options.skip_check or ()
     tell(format_problems(groups))
-    blockers, risks = classify_failures(
-        groups, skipped, observe_only=bool(service.settings.observe_only)
-    )
+    observe_only = bool(service.wiring.settings.observe_only)
+    blockers, risks = classify_failures(groups, skipped, observe_only=observe_only)
     if blockers and not is_update:
         skip_options = " ".join(f"--skip-check {shlex.quote(title)}" for title in blockers)
         return (
@@ -49,7 +48,7 @@ def run_doctor(service: Service, *, is_update: bool, is_first: bool) -> str:
         return refusal
     if risks:
         risk_list = and_list([*dict.fromkeys(risks)])
-        advice = "" if service.settings.observe_only else " Fix them once the guard is installed."
+        advice = "" if observe_only else " Fix them once the guard is installed."
         tell(
             "These failed checks put the cluster at risk, but don't block installation: "
             f"{risk_list}.{advice}"

@@ -103,7 +103,7 @@ class _Removal:
         kept_logs = creation.list_kept_log_groups(installer.stacks, self._installed)
         tell(SLOW_DELETION_NOTE)
         with installer.explain_interruption():
-            retained = Teardown(self._service, installer.stacks, self._installed).run()
+            retained = Teardown(self._service.wiring, installer.stacks, self._installed).run()
         delete_bucket(installer)
         return self._print_result(changes, list(dict.fromkeys(retained + kept_logs)), snapshot)
 
@@ -189,11 +189,11 @@ class _Removal:
         if not (self._installed.pipeline and self._ecs_service):
             return []
         if not self._service.configuration.is_blue_green:  # a guard's watch outlasts a deployment
-            reason = why_uninstall_must_wait(self._service)
+            reason = why_uninstall_must_wait(self._service.live)
             return [Obstacle(reason)] if reason else []
         if obstacles := check_no_deployment(self._service):
             return obstacles
-        if not self._installed.owns_service and self._service.handovers.running():
+        if not self._installed.owns_service and self._service.wiring.handovers.running():
             return [Obstacle("A handover is changing the voters. Try again in a few minutes.")]
         return []
 

@@ -19,9 +19,10 @@ def report_or_deploy_settings(service: Service) -> tuple[int, str]:
     and a sentence about the settings, which is empty if none were pending."""
     options = service.options
     if options.apply_settings:  # read directly, so that an error isn't taken for "nothing pending"
-        pending = StackSettings(service.definitions, service.definitions.live()).describe_pending()
+        definitions = service.wiring.definitions
+        pending = StackSettings(definitions, definitions.live()).describe_pending()
     else:
-        pending = describe_pending_settings(service)
+        pending = describe_pending_settings(service.live)
     if not pending:
         return ExitCode.OK, ""
     command = command_line("deploy", options, with_file=True) + " --apply-settings"

@@ -16,8 +16,8 @@ _UNLOCK_SECONDS = 3 * 3600
 
 def why_must_guard(service: Service) -> str:
     """Return why the guard can't switch to observe-only mode now, or an empty string."""
-    execution = service.executions.latest()
-    if not (service.guard_reader.is_deploying() or (execution and execution.running)):
+    execution = service.wiring.executions.latest()
+    if not (service.live.guard_reader.is_deploying() or (execution and execution.running)):
         return ""
     return (
         "Cannot switch to observe-only mode while a deployment is in progress or held. Without "

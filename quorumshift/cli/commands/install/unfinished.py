@@ -45,6 +45,6 @@ def cancel_creation(installer: Installer, installed: ServiceStacks) -> None:
     if stack and stack.summary.is_being_created:
         tell(f"Cancelling the creation of stack {stack.summary.name}...")
         with installer.explain_interruption():
-            retained = Teardown(installer.service, installer.stacks, installed).delete(stack)
+            retained = Teardown(installer.service.wiring, installer.stacks, installed).delete(stack)
         if leftovers := creation.list_leftovers(retained):
             tell(f"The stack kept these unused resources, which you can delete: {leftovers}.")

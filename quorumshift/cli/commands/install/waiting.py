@@ -116,7 +116,7 @@ def advise(installer: Installer, cluster: ClusterStatus) -> str:
 
 def _show_logs(service: Service, status: ClusterStatus) -> bool:
     """Print the tasks' logs if they have no cluster, and return whether they never had one."""
-    if (unformed := read_unformed(service, status.nodes)) is None:
+    if (unformed := read_unformed(service.live, status.nodes)) is None:
         return False
     tell("\n".join((f"So far, {unformed.cause}.", *unformed.log)))
     return unformed.is_new
@@ -124,7 +124,7 @@ def _show_logs(service: Service, status: ClusterStatus) -> bool:
 
 def _read_status(service: Service) -> ClusterStatus:
     """Read the cluster as ``quorumshift status`` does."""
-    health, _, deployment = read_cluster(service)
+    health, _, deployment = read_cluster(service.live)
     return ClusterStatus(
         health.nodes or (),
         health.verdict.evidence.healthy if health.verdict else (),

@@ -94,11 +94,11 @@ def _plan_and_recover(service: Service, options: argparse.Namespace) -> int:
         raise InvalidRequest(
             "--overwrite requires --snapshot. Run `quorumshift recover` to list the snapshots"
         )
-    snapshots = fetch_snapshots(service) or ()
+    snapshots = fetch_snapshots(service.live) or ()
     is_unlisted = options.snapshot not in ("", *(saved.location for saved in snapshots))
     if is_unlisted and choice.explain_copy(service, options):
         return ExitCode.USAGE
-    if service.settings.observe_only or service.configuration.membership == STATIC:
+    if service.wiring.settings.observe_only or service.configuration.membership == STATIC:
         if is_unlisted:
             raise choice.build_not_found_error(service, options.snapshot)
         return manual.show_without_function(service, snapshots, options)

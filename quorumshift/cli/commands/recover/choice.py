@@ -24,7 +24,7 @@ def explain_copy(service: Service, options: argparse.Namespace) -> bool:
         if not Path(source).is_file():
             return False
         source = str(Path(source).absolute())
-    bucket = fetch_bucket_name(service) if service.configuration.raft.snapshot_days else ""
+    bucket = fetch_bucket_name(service.live) if service.configuration.raft.snapshot_days else ""
     if not bucket or source.startswith(f"s3://{bucket}/"):
         return False
     copy = build_copy_location(bucket, f"{datetime.now(UTC):%Y-%m-%d}", options.snapshot)

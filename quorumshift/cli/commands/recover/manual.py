@@ -31,7 +31,7 @@ def show_without_function(
     service: Service, snapshots: Sequence[SavedSnapshot], options: argparse.Namespace
 ) -> int:
     """Print instructions for a guard that has no recovery function, and return the exit code."""
-    if not (snapshots or service.settings.observe_only):
+    if not (snapshots or service.wiring.settings.observe_only):
         raise InvalidRequest(
             "cannot recover this cluster: no snapshot was found, and quorumshift does not "
             "change the member list when cluster.membership is static. Restart the lost "
@@ -47,12 +47,12 @@ def _check_quorum(service: Service) -> RecoveryPlan:
     Lambda functions are down.
     """
     try:
-        cluster = service.observe_at_once.observe(None).cluster  # not for a specific deployment
+        cluster = service.live.observe_at_once.observe(deployment=None).cluster
     except ObservationFailed as error:
         return RecoveryPlan(RecoveryDecision.BY_HAND, f"Cannot read the cluster's state: {error}.")
     if cluster.unsupported:  # the reasons why quorumshift can't work with this cluster
         return RecoveryPlan(RecoveryDecision.BY_HAND, " ".join(cluster.unsupported))
-    if cluster.membership_unknown or not evaluate_health(cluster, service.policy).leader:
+    if cluster.membership_unknown or not evaluate_health(cluster, service.wiring.policy).leader:
         return RecoveryPlan(RecoveryDecision.BY_HAND, "Could not reach a quorum of voters.")
     return RecoveryPlan(RecoveryDecision.NOTHING, "The cluster has a quorum.")
 

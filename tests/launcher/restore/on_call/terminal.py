@@ -139,24 +139,34 @@ class Terminal:
 
     def _build_service(self, options):
         bench, configuration = self._bench, _load_configuration(self._bench.server)
-        service = SimpleNamespace(
-            options=options,
-            configuration=configuration,
-            names=configuration.names,
-            policy=bench.policy,
-            dialect=bench.connect().dialect,
-            settings=SimpleNamespace(observe_only=False, ecs_services=(NAME,)),
-            installed_environment="",
-            why_other_release=lambda: "",
-            account=SimpleNamespace(region="us-east-1", client=lambda *_: self.functions),
-            client=lambda *_: None,
+        settings = SimpleNamespace(observe_only=False, ecs_services=(NAME,))
+        shared = {
+            "configuration": configuration,
+            "names": configuration.names,
+            "installed_environment": "",
+            "account": SimpleNamespace(region="us-east-1", client=lambda *_: self.functions),
+            "client": lambda *_: None,
+            "wiring": SimpleNamespace(
+                settings=settings,
+                policy=bench.policy,
+                dialect=bench.connect().dialect,
+                deployments=SimpleNamespace(active=lambda: None),
+                executions=SimpleNamespace(latest=lambda: None),
+                due_plans=SimpleNamespace(newest_first=lambda since: iter(())),
+                definitions=SimpleNamespace(image=lambda _: f"{NAME}:v1"),
+            ),
+        }
+        live = SimpleNamespace(
+            **shared,
+            settings=settings,
             observe=SimpleNamespace(observe=lambda _: ClusterState(bench.observe(), stopped=False)),
-            deployments=SimpleNamespace(active=lambda: None),
-            executions=SimpleNamespace(latest=lambda: None),
-            due_plans=SimpleNamespace(newest_first=lambda since: iter(())),
-            definitions=SimpleNamespace(image=lambda _: f"{NAME}:v1"),
+        )
+        live.look = functools.partial(LiveService.look, live)
+        live.verdict = functools.partial(LiveService.verdict, live)
+        return SimpleNamespace(
+            **shared,
+            options=options,
+            live=live,
+            why_other_release=lambda: "",
             why_no_guard=lambda: "",
         )
-        service.look = functools.partial(LiveService.look, service)
-        service.verdict = functools.partial(LiveService.verdict, service)
-        return service
