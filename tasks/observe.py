@@ -1,5 +1,9 @@
-"""State ``Observe`` of the handover: observes the nodes, votes and locks."""
+"""State ``Observe`` of the handover: observes the nodes, votes and locks.
 
+The function runs inside the VPC, so the CLI and the stack updates also send it the ``QUERIES``.
+"""
+
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -23,23 +27,20 @@ from quorumshift.usecases.client_check import find_failing_voter
 from quorumshift.usecases.handover import apply_degraded_override, excuse_accepted_alarms
 from tasks.wiring import answers_ping, evidence, wiring
 
+type Query = Callable[[Any], dict[str, Any]]
+"""Takes the value of the event key that selected it, and returns the function's response."""
+
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """Observe the cluster's nodes, votes and locks, and return them for ``$.observation``.
 
     Without a ``deploymentId``, the serving tasks count as blue. The CLI also invokes this function,
-    and can ask it to compare the nodes' data or just to return its settings. A stack update asks
-    it about the running tasks, because the function that checks updates is outside the VPC.
+    and can ask it to compare the nodes' data. An event with a key of ``QUERIES`` gets that query's
+    answer instead.
     """
-    if event.get(VARIABLES):  # none of them is a secret
-        return {VARIABLES: wiring().settings.environment()}
-    if event.get(LAUNCHERS):
-        return _report_launchers()
-    if TRY_CLIENT_SECRET in event:
-        return _try_client_secret(event[TRY_CLIENT_SECRET])
-    if REVISIONS_IN_USE in event or TRY_HEALTH_CHECK in event:
-        return _inspect_tasks(event)
+    if (answer := answer_query(QUERIES, event)) is not None:
+        return answer
     app = wiring()
     handover_input = HandoverInput.read(event)
     state = app.handover.observe(handover_input.deployment or None)
@@ -100,36 +101,6 @@ def _add_leader_watch(state: ClusterState, deployment: str) -> ClusterState:
     return replace(state, watch_seconds=app.settings.leader_watch_seconds)
 
 
-def _report_launchers() -> dict[str, Any]:
-    """Answer ``doctor``'s question about the launchers, unless the stacks expect none."""
-    app = wiring()
-    if app.fetch_launchers is None:
-        return {}
-    addresses = [task.address for task in app.service.roster(None).tasks]
-    return {LAUNCHERS: to_json(app.fetch_launchers(addresses))}
-
-
-def _try_client_secret(secret: dict[str, str]) -> dict[str, Any]:
-    """Answer ``doctor``'s question about the applications' secret."""
-    app = wiring()
-    addresses = [task.address for task in app.service.roster(None).tasks]
-    problem = app.server_kind.try_client_secret(app.settings, app.access, secret, addresses)
-    return {TRY_CLIENT_SECRET: problem}
-
-
-def _inspect_tasks(event: dict[str, Any]) -> dict[str, Any]:
-    """Answer a stack update's question about the running tasks."""
-    from quorumshift.adapters.http_probe import HttpProbe
-    from quorumshift.updates.inspection import list_revisions_in_use, try_health_check
-    from quorumshift.updates.model import HealthCheck
-
-    app = wiring()
-    if REVISIONS_IN_USE in event:
-        return {REVISIONS_IN_USE: list_revisions_in_use(app.service, app.definitions)}
-    check = from_json(HealthCheck, event[TRY_HEALTH_CHECK])
-    return {TRY_HEALTH_CHECK: try_health_check(check, app.service, HttpProbe())}
-
-
 def _add_details_for_cli(state: ClusterState, deployment_id: str) -> ClusterState:
     """Add the stack's release, which may differ from the CLI's. Also add the cluster's warnings, or
     flag the deployment if it's running without our lifecycle hooks."""
@@ -146,3 +117,57 @@ def _add_details_for_cli(state: ClusterState, deployment_id: str) -> ClusterStat
         if should_have_run_hooks(deployment, state.cluster) and not evidence().read(deployment.id):
             return replace(state, unguarded=deployment.id)
     return state
+
+
+def answer_query(queries: Mapping[str, Query], event: dict[str, Any]) -> dict[str, Any] | None:
+    """Run the query whose key is in the event, or return ``None`` if there is none."""
+    return next((query(event[key]) for key, query in queries.items() if key in event), None)
+
+
+def _report_variables(_: object) -> dict[str, Any]:
+    """Return the function's settings to a command. None of them is a secret."""
+    return {VARIABLES: wiring().settings.environment()}
+
+
+def _report_launchers(_: object) -> dict[str, Any]:
+    """Answer ``doctor``'s question about the launchers, unless the stacks expect none."""
+    fetch_launchers = wiring().fetch_launchers
+    return {LAUNCHERS: to_json(fetch_launchers(_list_addresses()))} if fetch_launchers else {}
+
+
+def _try_client_secret(secret: dict[str, str]) -> dict[str, Any]:
+    """Answer ``doctor``'s question about the applications' secret."""
+    app, addresses = wiring(), _list_addresses()
+    problem = app.server_kind.try_client_secret(app.settings, app.access, secret, addresses)
+    return {TRY_CLIENT_SECRET: problem}
+
+
+def _list_addresses() -> list[str]:
+    return [task.address for task in wiring().service.roster(None).tasks]
+
+
+def _report_revisions_in_use(_: object) -> dict[str, Any]:
+    """Tell a stack update which revisions must stay able to start."""
+    from quorumshift.updates.inspection import list_revisions_in_use
+
+    return {REVISIONS_IN_USE: list_revisions_in_use(wiring().service, wiring().definitions)}
+
+
+def _try_health_check(request: dict[str, Any]) -> dict[str, Any]:
+    """Send a stack update's new health check to every task."""
+    from quorumshift.adapters.http_probe import HttpProbe
+    from quorumshift.updates.inspection import try_health_check
+    from quorumshift.updates.model import HealthCheck
+
+    check = from_json(HealthCheck, request)
+    return {TRY_HEALTH_CHECK: try_health_check(check, wiring().service, HttpProbe())}
+
+
+QUERIES: Mapping[str, Query] = {
+    VARIABLES: _report_variables,
+    LAUNCHERS: _report_launchers,
+    TRY_CLIENT_SECRET: _try_client_secret,
+    REVISIONS_IN_USE: _report_revisions_in_use,
+    TRY_HEALTH_CHECK: _try_health_check,
+}
+"""The function's other jobs, by event key. Other releases send these keys, so they can't change."""

@@ -20,8 +20,8 @@ from quorumshift.domain.serialization import to_json
 from quorumshift.guard.decisions.identity import check_identity
 from quorumshift.guard.decisions.revisions import find_previous_revision
 from quorumshift.guard.model.record import RecordStatus
-from quorumshift.names import LAUNCHERS, REVISIONS_IN_USE, TRY_CLIENT_SECRET, VARIABLES
-from tasks.observe import handler as observe
+from quorumshift.names import REVISIONS_IN_USE
+from tasks import observe
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping, wiring
 
@@ -29,31 +29,14 @@ from tasks.wiring import answers_ping, wiring
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """Observe the cluster like ``tasks/observe.py``, and check it against the stored cluster
-    identity.
-
-    If the event has ``ACTIVITY_SINCE``, report the deployment activity since that time instead.
-    """
-    if event.get(VARIABLES) or event.get(LAUNCHERS) or TRY_CLIENT_SECRET in event:
-        return observe(event, context)
+    identity. An event with a key of ``QUERIES`` gets that query's answer instead."""
+    if (answer := observe.answer_query(QUERIES, event)) is not None:
+        return answer
     app = wiring()
     fleet = deployments().fleet
-    if REVISIONS_IN_USE in event:
-        services = fleet.read_services_with_tasks()
-        # The guard stores its own rollback target, which the deployment history may not show.
-        target = find_previous_revision(deployments().read_full_state(services), services)
-        revisions = observe(event, context)[REVISIONS_IN_USE]
-        return {REVISIONS_IN_USE: [*revisions, target] if target else revisions}
-    if ACTIVITY_SINCE in event:
-        if app.settings.observe_only:
-            return {"refusal": REFUSAL}
-        given_up = fleet.given_up_since(float(event[ACTIVITY_SINCE]))
-        active = deployments().active() or ""
-        record = deployments().read_newest_record()
-        held = bool(record and record.id == active and record.status is RecordStatus.HELD)
-        return {"active": active, "held": held, "givenUp": given_up}
     try:
         identity = deployments().store.identity.read() or Identity()
-        state = parse_cluster_state(observe(event, context))
+        state = parse_cluster_state(observe.handler(event, context))
     except Transient:
         if HandoverInput.read(event).goal or event.get(COMPARE):
             raise
@@ -72,3 +55,29 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         analyse_cluster(state.cluster, app.dialect, app.policy), identity, static_nodes
     )
     return dict(to_json(replace(state, cluster=cluster, lock_minutes=app.policy.lock_minutes)))
+
+
+def _report_revisions_in_use(request: object) -> dict[str, Any]:
+    """Add the guard's stored rollback target, which the deployment history may not show."""
+    services = deployments().fleet.read_services_with_tasks()
+    target = find_previous_revision(deployments().read_full_state(services), services)
+    revisions = observe.QUERIES[REVISIONS_IN_USE](request)[REVISIONS_IN_USE]
+    return {REVISIONS_IN_USE: [*revisions, target] if target else revisions}
+
+
+def _report_activity(since: float) -> dict[str, Any]:
+    """Tell the GitHub action about the deployments since this time, in epoch seconds."""
+    if wiring().settings.observe_only:
+        return {"refusal": REFUSAL}
+    given_up = deployments().fleet.given_up_since(float(since))
+    active = deployments().active() or ""
+    record = deployments().read_newest_record()
+    held = bool(record and record.id == active and record.status is RecordStatus.HELD)
+    return {"active": active, "held": held, "givenUp": given_up}
+
+
+QUERIES: dict[str, observe.Query] = {
+    **observe.QUERIES,
+    REVISIONS_IN_USE: _report_revisions_in_use,
+    ACTIVITY_SINCE: _report_activity,
+}

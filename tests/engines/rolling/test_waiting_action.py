@@ -18,6 +18,7 @@ and ``hub`` is the clock. ``register(FIRST)`` registers the new version.
 import pytest
 
 from quorumshift.cli.action.request import BadInput, asked
+from tasks.rolling import observe
 from tests.crash.faults import Fault
 from tests.crash.rolling.world import FIRST
 from tests.engines.rolling.action_job import ActionJob, build_action_environment
@@ -111,7 +112,7 @@ def test_before_step_fails_for_an_observe_only_guard(tmp_path, monkeypatch):
 
 def test_both_steps_fail_if_the_function_does_not_report_deployments(tmp_path, monkeypatch):
     # The function no longer recognizes the action's request, like that of a pipeline.
-    monkeypatch.setattr("tasks.rolling.observe.ACTIVITY_SINCE", "unknown to it")
+    monkeypatch.delitem(observe.QUERIES, "activitySince")
     with terminal("double", tmp_path) as cli:
         job = ActionJob(cli, monkeypatch)
         with pytest.raises(BadInput, match="requires a guard"):

@@ -1,0 +1,54 @@
+"""Tests the ``Observe`` function's queries. The events are literal, because other releases send
+them."""
+
+import pytest
+
+from quorumshift.wiring import Wiring
+from tasks.wiring import wiring
+from tests.crash.scripted import BLUE
+from tests.engines.rolling.terminal import terminal
+
+
+def test_variables_returns_the_settings(world):
+    response = world.call("Observe", {"variables": True})
+    assert response["variables"]["QUORUMSHIFT_SERVICE"] == "sample"
+
+
+def test_launchers_asks_every_task_unless_the_image_has_no_launcher(world, monkeypatch):
+    assert world.call("Observe", {"launchers": True}) == {}
+    monkeypatch.setattr(Wiring, "fetch_launchers", staticmethod(dict.fromkeys))
+    assert world.call("Observe", {"launchers": True}) == {"launchers": dict.fromkeys(BLUE)}
+
+
+def test_try_client_secret_logs_in_with_the_events_secret(world, monkeypatch):
+    def refuse(_kind, _settings, _access, secret, addresses):
+        return f"{len(addresses)} nodes refused {secret['username']}"
+
+    monkeypatch.setattr(type(wiring().server_kind), "try_client_secret", refuse)
+    response = world.call("Observe", {"tryClientSecret": {"username": "app"}})
+    assert response == {"tryClientSecret": "3 nodes refused app"}
+
+
+def test_revisions_in_use_includes_the_serving_revision(world):
+    response = world.call("Observe", {"revisionsInUse": {}})
+    assert wiring().definitions.live() in response["revisionsInUse"]
+
+
+def test_try_health_check_sends_the_check_to_every_task(world, probe, monkeypatch):
+    monkeypatch.setattr("quorumshift.adapters.http_probe.HttpProbe", lambda: probe)
+    check = {"port": 8080, "path": "/ready", "timeoutSeconds": 2}
+    statuses = world.call("Observe", {"tryHealthCheck": check})["tryHealthCheck"]
+    assert list(statuses.values()) == [200] * 3
+    assert set(probe.requests) == {f"http://{address}:8080/ready" for address in statuses}
+
+
+@pytest.mark.extended
+def test_a_guard_adds_its_stored_rollback_target_to_the_revisions_in_use(tmp_path, monkeypatch):
+    monkeypatch.setattr("tasks.rolling.observe.find_previous_revision", lambda *_: "sample:1")
+    with terminal("double", tmp_path) as cli:
+        event = {"revisionsInUse": {}}
+        call = cli.world.hub.spawn(lambda: cli.world.functions.call("Observe", event))
+        cli.until(lambda: call.over)
+    *serving, target = call.value["revisionsInUse"]
+    assert serving
+    assert target == "sample:1"
