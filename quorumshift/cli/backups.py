@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from importlib import import_module
 from typing import Any
 
+from quorumshift.adapters.aws.account import cli_options
 from quorumshift.cli.service import Service
 from quorumshift.config.choices import SERVERS
 from quorumshift.domain.recovery.quorum_recovery import ManualStep
@@ -20,9 +21,7 @@ def build_restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[Manu
     """
     names = service.names
     services = service.wiring.settings.ecs_services
-    account_options = ["--region", service.account.region]
-    if service.options.profile:
-        account_options += ["--profile", service.options.profile]
+    account_options = cli_options(service.account.region, service.options.profile)
 
     def aws_command(*words: str) -> str:
         return shlex.join(["aws", *words, *account_options])

@@ -203,6 +203,6 @@ def test_replace_is_refused_if_the_service_changes_during_the_confirmation_promp
         return True
 
     simulate_terminal_input(monkeypatch, "")
-    monkeypatch.setattr(verb, "ask_yes_no", hesitates)
+    monkeypatch.setattr("quorumshift.cli.prompts.ask_yes_no", hesitates)
     expected = (0, ["suspend"]) if change == "nothing" else (4, [])
     assert (main(["replace", "b2", "--no-wait"]), service.deeds) == expected

@@ -19,6 +19,7 @@ no leader, and a ``misinformed`` node reports the wrong voters. A ``gone`` membe
 
 from dataclasses import replace
 from itertools import combinations
+from types import SimpleNamespace
 
 import pytest
 from hypothesis import given, settings
@@ -64,6 +65,12 @@ from tests.domain.strategies import (
     observations,
     policies,
 )
+
+PLAIN = SimpleNamespace(
+    build_project="", raft=SimpleNamespace(snapshot_days=0), has_command_steps=False, checks=()
+)
+"""A configuration without a build, snapshots or checks."""
+WITH_BUILD = SimpleNamespace(**vars(PLAIN) | {"build_project": "build"})
 
 
 def preview_named_case(name: str) -> PlanPreview:
@@ -494,13 +501,7 @@ def test_plan_lists_exactly_the_write_calls_that_a_simulated_deployment_makes(en
         server_kind("etcd").capabilities(),
         world.settings.policy,
     )
-    listed = list_deployment_changes(
-        preview.plan.path,
-        registry.engine(engine),
-        has_build=True,
-        saves_snapshots=False,
-        has_lambda_checks=False,
-    )
+    listed = list_deployment_changes(preview.plan.path, registry.engine(engine), WITH_BUILD)
     by_lambda = set() if engine == "ecs" else {"lambda:invokefunction"}  # the hooks' destination
     assert {call.lower() for one in listed for call in one.calls} == by_lambda | {
         f"{call.api}:{call.operation}".replace("_", "").replace("stepfunctions", "states")
@@ -510,17 +511,14 @@ def test_plan_lists_exactly_the_write_calls_that_a_simulated_deployment_makes(en
 
 
 def test_builds_snapshots_and_custom_checks_add_their_api_calls_to_the_plan() -> None:
-    least = list_deployment_changes(
-        (), registry.engine("ecs"), has_build=False, saves_snapshots=False, has_lambda_checks=False
+    everything = SimpleNamespace(
+        build_project="build",
+        raft=SimpleNamespace(snapshot_days=7),
+        has_command_steps=True,
+        checks=[SimpleNamespace(function="check")],
     )
-    most = list_deployment_changes(
-        (),
-        registry.engine("ecs"),
-        has_build=True,
-        saves_snapshots=True,
-        has_lambda_checks=True,
-        runs_commands=True,
-    )
+    least = list_deployment_changes((), registry.engine("ecs"), PLAIN)
+    most = list_deployment_changes((), registry.engine("ecs"), everything)
     # The build, snapshot, pre-deploy commands and Lambda checks. Only the build is conditional.
     assert [(one.calls, bool(one.only_if)) for one in most if one not in least] == [
         (("codebuild:StartBuild",), True),
@@ -535,13 +533,7 @@ def test_plan_omits_promote_and_transfer_calls_if_the_server_lacks_them() -> Non
     instead of transferring leadership."""
     seen, raft = fleet(4, 4), server_kind("http").capabilities(("learners", "transfer"))
     path = plan_handover(seen, goal_for(seen, Colour.GREEN), raft, Policy()).path
-    listed = list_deployment_changes(
-        path,
-        registry.engine("ecs"),
-        has_build=False,
-        saves_snapshots=False,
-        has_lambda_checks=False,
-    )
+    listed = list_deployment_changes(path, registry.engine("ecs"), PLAIN)
     # The entries for moving the votes and for stopping the leader.
     assert [one.calls for one in listed[-4:-2]] == [
         ("states:StartExecution", "raft:admit", "raft:remove"),

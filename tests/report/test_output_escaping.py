@@ -17,10 +17,10 @@ from rich.text import Text
 
 from awsstage.core.world import EventLog
 from quorumshift.cli import service
-from quorumshift.cli.commands.deploy import ask_yes_no
 from quorumshift.cli.errors import ExitCode, report_exit, report_unexpected_error
 from quorumshift.cli.main import main
 from quorumshift.cli.output import print_result
+from quorumshift.cli.prompts import ask_yes_no
 from quorumshift.doctor import report as doctor
 from quorumshift.doctor.checks import Check as Finding
 from quorumshift.doctor.checks import CheckState, Group

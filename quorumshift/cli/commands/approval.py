@@ -6,7 +6,14 @@ from typing import Any
 
 from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.prompts import show_environment
-from quorumshift.cli.service import Service, add_options, put, somebody, with_service
+from quorumshift.cli.service import (
+    Service,
+    add_audit_options,
+    add_options,
+    put,
+    somebody,
+    with_service,
+)
 from quorumshift.domain.deployment.approval import PAUSES
 from quorumshift.domain.errors import InvalidRequest
 
@@ -44,17 +51,7 @@ def _add_decision_options(command: Any) -> None:
         help=f"the approval point that you're approving or rejecting: {' or '.join(PAUSES)} "
         "(default: the most recent one)",
     )
-    command.add_argument(
-        "--comment",
-        metavar="TEXT",
-        default="",
-        help="your reason for this action, which is recorded and visible to other users",
-    )
-    command.add_argument(
-        "--initiator",
-        metavar="TEXT",
-        help="the name to record as the initiator (default: your local user@host)",
-    )
+    add_audit_options(command, "--comment")
     add_options(command)
 
 

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode, report_exit, run_reporting_errors
 from quorumshift.cli.output import print_result
-from quorumshift.cli.service import add_account, add_output, tell
+from quorumshift.cli.service import add_account, add_output, put, tell
 from quorumshift.domain.errors import ObservationFailed
-from quorumshift.domain.text import as_json
+from quorumshift.report.wrapping import get_page_width, wrap_with_prefix
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
@@ -49,7 +49,6 @@ def _run_list(options: argparse.Namespace) -> int:
     from quorumshift.adopt.unguarded import find_unguarded
     from quorumshift.cli.listing import read_guard_rows, read_pipeline_rows
     from quorumshift.domain.overview import Listed
-    from quorumshift.domain.serialization import to_json
     from quorumshift.names import Names
 
     names = Names("quorumshift")  # a placeholder, since this command has no configuration
@@ -91,7 +90,7 @@ def _run_list(options: argparse.Namespace) -> int:
             unguarded=tuple(unguarded),
             trouble=search_error,
         )
-        print_result(as_json(to_json(listed)))
+        put("json", listed, as_text=str)
     elif unguarded:
         print_result(_format_unguarded(account.region, unguarded))
     if search_error:
@@ -111,12 +110,8 @@ def _describe_health(row: GuardRow | PipelineRow) -> dict[str, str]:
 def _format_pipelines(rows: Sequence[PipelineRow]) -> str:
     """Format the pipelines as a table, followed by any read errors. If the table is too wide, each
     image moves to a line of its own."""
-    from quorumshift.report.tables import format_table
-    from quorumshift.report.wrapping import get_page_width, wrap_with_prefix
-
     if not rows:
         return ""
-    columns = ("pipeline", "environment", "quorum", "healthy", "last result", "image")
     cells = [
         {
             "pipeline": row.name,
@@ -128,17 +123,25 @@ def _format_pipelines(rows: Sequence[PipelineRow]) -> str:
         }
         for row in rows
     ]
-    table = [{name: name for name in columns}, *cells]
-    lines = format_table(table, columns)
-    if max(map(len, lines)) > get_page_width():
-        header, *row_lines = format_table(table, columns[:-1])
-        lines = [header]
-        for line, cell in zip(row_lines, cells, strict=True):
-            lines += [line, *wrap_with_prefix("  serving ", cell["image"])]
+    notes = [wrap_with_prefix("  serving ", cell["image"]) for cell in cells]
+    lines = _fit_table(cells, "image", notes)
     for row in rows:
         if row.trouble:
             lines += wrap_with_prefix(f"{row.name}: ", row.trouble)
     return "\n".join(lines)
+
+
+def _fit_table(cells: list[dict[str, str]], column: str, notes: list[list[str]]) -> list[str]:
+    """Format a table. If it's too wide, drop ``column``, and put each row's ``notes`` below it."""
+    from quorumshift.report.tables import format_table
+
+    columns = list(cells[0])
+    table = [{name: name for name in columns}, *cells]
+    lines = format_table(table, columns)
+    if max(map(len, lines)) <= get_page_width():
+        return lines
+    header, *rows = format_table(table, [name for name in columns if name != column])
+    return [header, *(line for row, note in zip(rows, notes, strict=True) for line in (row, *note))]
 
 
 def _shorten_image(image: str) -> str:
@@ -151,12 +154,9 @@ def _format_guards(region: str, rows: Sequence[GuardRow]) -> str:
     alerts. If the table is too wide, each ECS cluster's name moves to a line of its own."""
     from quorumshift.domain.observe_only_text import NOT_GUARDED
     from quorumshift.domain.overview import OBSERVING
-    from quorumshift.report.tables import format_table
-    from quorumshift.report.wrapping import get_page_width, wrap_with_prefix
 
     if not rows:
         return ""
-    columns = ("guard", "cluster", "quorum", "healthy", "phase", "release")
     cells = [
         {
             "guard": row.guard,
@@ -167,13 +167,7 @@ def _format_guards(region: str, rows: Sequence[GuardRow]) -> str:
         }
         for row in rows
     ]
-    table = [{name: name for name in columns}, *cells]
-    lines = format_table(table, columns)
-    if max(map(len, lines)) > get_page_width():
-        header, *row_lines = format_table(table, [name for name in columns if name != "cluster"])
-        lines = [header]
-        for line, row in zip(row_lines, rows, strict=True):
-            lines += [line, *wrap_with_prefix("  in ", row.cluster)]
+    lines = _fit_table(cells, "cluster", [wrap_with_prefix("  in ", row.cluster) for row in rows])
     for row in rows:
         if row.phase == OBSERVING:
             lines += wrap_with_prefix(f"{row.guard}: ", NOT_GUARDED)

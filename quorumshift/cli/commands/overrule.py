@@ -3,11 +3,18 @@
 import argparse
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.commands.deploy import ask_yes_no
 from quorumshift.cli.durations import parse_duration_seconds
 from quorumshift.cli.errors import ExitCode, report_exit
-from quorumshift.cli.prompts import NO_TERMINAL, format_prompt, has_terminal, show_environment
-from quorumshift.cli.service import Service, add_options, put, somebody, tell, with_service
+from quorumshift.cli.prompts import NO_TERMINAL, confirm, has_terminal, show_environment
+from quorumshift.cli.service import (
+    Service,
+    add_audit_options,
+    add_options,
+    put,
+    somebody,
+    tell,
+    with_service,
+)
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.request import to_description
 
@@ -34,21 +41,6 @@ def build_overruler(service: Service) -> OperatorOverrides:
     lambda_client = service.client("lambda", _READ_TIMEOUT_SECONDS)
     reconciler_name = service.names.function(RECONCILE)
     return OperatorOverrides(deployments, lambda_client, reconciler_name, tell)
-
-
-def add_audit_options(command: Any) -> None:
-    """Add the options that record who overruled the guard, and why."""
-    command.add_argument(
-        "--reason",
-        metavar="TEXT",
-        default="",
-        help="your reason for this action, which is recorded and visible to other users",
-    )
-    command.add_argument(
-        "--initiator",
-        metavar="TEXT",
-        help="the name to record as the initiator (default: your local user@host)",
-    )
 
 
 def add_unlock(command: Any) -> None:
@@ -81,7 +73,7 @@ def add_unlock(command: Any) -> None:
         help="how long the nodes stay unlocked, such as 90s, 20m or 1h30m (default: 1h; maximum: "
         "48h)",
     )
-    add_audit_options(command)
+    add_audit_options(command, "--reason")
     command.add_argument("--yes", action="store_true", help="skip the confirmation prompt")
     add_options(command)
     command.set_defaults(run=with_service("unlock", _run_unlock))
@@ -108,9 +100,7 @@ def _run_unlock(service: Service, options: argparse.Namespace) -> int:
     unlock, risk = overrides.plan_unlock(options.nodes, options.seconds, initiator, reason)
     show_environment(service.installed_environment)
     tell(risk)
-    if not options.yes and not ask_yes_no(
-        format_prompt(service.installed_environment, f"Unlock {unlock.nodes}?")
-    ):
+    if not confirm(service, f"Unlock {unlock.nodes}?"):
         return report_exit("unlock", "cancelled; nothing was changed", ExitCode.REFUSED)
     released = overrides.unlock(unlock)
     text = f"{unlock.text} When you are done, run `quorumshift resume`."
@@ -130,7 +120,7 @@ def add_pause(command: Any) -> None:
         "exit codes: 0 paused; 1 the command failed; 2 bad usage; 4 there is no deployment to "
         "pause (you can't pause a rollback)."
     )
-    add_audit_options(command)
+    add_audit_options(command, "--reason")
     add_options(command)
     command.set_defaults(run=with_service("pause", _run_pause))
 

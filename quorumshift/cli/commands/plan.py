@@ -6,7 +6,7 @@ from typing import Any
 from quorumshift.cli.errors import ExitCode, report_exit, report_unexpected_error
 from quorumshift.cli.output import print_result
 from quorumshift.cli.prompts import show_environment
-from quorumshift.cli.service import Service, add_options
+from quorumshift.cli.service import Service, add_options, put
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest, ObservationFailed
 from quorumshift.report.read.modes import choose_forecaster
 from quorumshift.report.wrapping import get_page_width
@@ -71,8 +71,6 @@ def run(options: argparse.Namespace) -> int:
 
 def _print_plan(options: argparse.Namespace) -> int:
     from quorumshift.domain.cluster.observation import Colour
-    from quorumshift.domain.serialization import to_json
-    from quorumshift.domain.text import as_json
     from quorumshift.report.model.forecast import PlanQuery, UnguardedPlan
     from quorumshift.report.render.plan import format_plan
 
@@ -97,7 +95,7 @@ def _print_plan(options: argparse.Namespace) -> int:
         print_result(format_plan(plan, get_page_width()))
         return ExitCode.BROKEN
     if options.output == "json":
-        print_result(as_json(to_json(plan.preview)))
+        put("json", plan.preview, as_text=str)
     else:
         print_result(format_plan(plan, get_page_width()))
     return EXIT_SAFE if plan.preview.safe else ExitCode.REFUSED

@@ -7,9 +7,8 @@ import argparse
 import secrets
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.commands.deploy import ask_yes_no
 from quorumshift.cli.errors import ExitCode, report_exit
-from quorumshift.cli.prompts import NO_TERMINAL, format_prompt, has_terminal, show_environment
+from quorumshift.cli.prompts import NO_TERMINAL, confirm, has_terminal, show_environment
 from quorumshift.cli.service import Service, add_options, explained, put, tell
 
 if TYPE_CHECKING:
@@ -100,9 +99,7 @@ def _confirm_and_probe(service: Service, options: argparse.Namespace) -> int:
     name = f"{PREFIX}-{secrets.token_hex(3)}"
     show_environment(service.installed_environment)
     tell("\n".join(wrap_with_prefix("", _COST_NOTICE.format(cluster=cluster, name=name))))
-    if not options.yes and not ask_yes_no(
-        format_prompt(service.installed_environment, "Run the probe?")
-    ):
+    if not confirm(service, "Run the probe?"):
         return report_exit(COMMAND, "cancelled; nothing was created", ExitCode.REFUSED)
     finding, leftovers = _probe_in_sandbox(service, options, cluster, name)
     put(options.output, Probed(finding, tuple(leftovers)), lambda: format_finding(finding))

@@ -5,20 +5,21 @@ import time
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.commands.deploy import ask_yes_no, build_execution_name, launch
-from quorumshift.cli.commands.overrule import add_audit_options, build_overruler
+from quorumshift.cli.commands.deploy import build_execution_name, launch
+from quorumshift.cli.commands.overrule import build_overruler
 from quorumshift.cli.commands.watch import add_timeout, print_execution_result
 from quorumshift.cli.errors import ExitCode, report_exit
-from quorumshift.cli.prompts import NO_TERMINAL, format_prompt, has_terminal, show_environment
+from quorumshift.cli.prompts import NO_TERMINAL, confirm, has_terminal, show_environment
 from quorumshift.cli.service import (
     CODES,
     Service,
+    add_audit_options,
     add_options,
     add_wait,
     add_web,
-    explained,
     somebody,
     tell,
+    with_service,
 )
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.domain.request.freeze import why_frozen
@@ -44,7 +45,7 @@ def add_to(command: Any) -> None:
         "unlocked them, or else continues a paused deployment, or else continues a held one."
     )
     command.epilog = CODES
-    add_audit_options(command)
+    add_audit_options(command, "--reason")
     command.add_argument(
         "--override-freeze",
         metavar="WHY",
@@ -68,12 +69,7 @@ def add_to(command: Any) -> None:
     add_timeout(command)
     add_web(command)
     add_options(command)
-    command.set_defaults(run=run, wait_until=None)
-
-
-def run(options: argparse.Namespace) -> int:
-    """Run ``resume``, and turn any error into a message and an exit code."""
-    return explained(COMMAND, options, lambda service: _run(service, options))
+    command.set_defaults(run=with_service(COMMAND, _run), wait_until=None)
 
 
 def _run(service: Service, options: argparse.Namespace) -> int:
@@ -126,9 +122,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         tell(f"These alarms are already firing and will be ignored: {', '.join(alarms)}.")
     if options.skip:
         tell(_describe_skip_risk(Rule(options.skip)))
-    if not options.yes and not ask_yes_no(
-        format_prompt(service.installed_environment, "Replace the remaining nodes anyway?")
-    ):
+    if not confirm(service, "Replace the remaining nodes anyway?"):
         return _refuse("cancelled at the prompt")
     # Check again, because the prompt may have taken a long time.
     if rolling.hold() != hold or (
@@ -193,9 +187,7 @@ def _skip_rule(
         return _refuse("no deployment is in progress. Run `quorumshift status` to see the last one")
     show_environment(service.installed_environment)
     tell(_describe_skip_risk(rule))
-    if not options.yes and not ask_yes_no(
-        format_prompt(service.installed_environment, f"Skip this rule for deployment {record.id}?")
-    ):
+    if not confirm(service, f"Skip this rule for deployment {record.id}?"):
         return _refuse("cancelled at the prompt")
     overrides.skip(record, rule)
     _log_override(service, options, f"skip {rule}", record.id)
@@ -229,9 +221,7 @@ def _accept_cluster(service: Service, rolling: RollingServices, options: argpars
         "Check that the running cluster has your data. If you accept an empty or separate "
         "cluster, a deployment will lose the original data."
     )
-    if not options.yes and not ask_yes_no(
-        format_prompt(service.installed_environment, "Accept this cluster?")
-    ):
+    if not confirm(service, "Accept this cluster?"):
         return _refuse("cancelled at the prompt")
     rolling.accept_cluster()
     _log_override(service, options, "accept cluster")

@@ -12,11 +12,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from quorumshift import registry
-from quorumshift.cli.commands.deploy import ask_yes_no
 from quorumshift.cli.errors import ExitCode, report_exit, run_reporting_errors
 from quorumshift.cli.missing_extras import explain_how_to_install
 from quorumshift.cli.nested import run_nested
-from quorumshift.cli.prompts import NO_TERMINAL, has_terminal
+from quorumshift.cli.prompts import NO_TERMINAL, ask_yes_no, has_terminal
 from quorumshift.cli.service import add_account, add_output, command_line, put, tell
 from quorumshift.cli.signals import enable_interrupts
 from quorumshift.domain.errors import InvalidRequest
@@ -132,6 +131,7 @@ def _check_usage(options: argparse.Namespace, names: RunNames) -> None:
 def _confirm_and_test(account: Account, names: RunNames, options: argparse.Namespace) -> int:
     """Describe the test, ask for confirmation, run it, and save its report. Return the exit
     code."""
+    from quorumshift.adapters.aws.account import cli_options
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.domain.request.images import parse_container_image
     from quorumshift.probe.sandbox.infrastructure import IMAGE
@@ -159,8 +159,7 @@ def _confirm_and_test(account: Account, names: RunNames, options: argparse.Names
 
     clock = SystemClock()
     progress = _build_progress_printer()
-    profile_args = ["--profile", options.profile] if options.profile else []
-    account_args = ["--region", account.region, *profile_args]
+    account_args = cli_options(account.region, options.profile)
     result = Selftest(
         account=account,
         remover=Remover(account, names, clean_command, clock, progress),

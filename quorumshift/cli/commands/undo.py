@@ -15,6 +15,7 @@ from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import (
     CODES,
     Service,
+    add_audit_options,
     add_execution,
     add_options,
     add_wait,
@@ -51,19 +52,7 @@ def add_stop(command: Any) -> None:
         "If there is nothing to stop, the exit code is 0."
     )
     add_execution(command)
-    command.add_argument(
-        "--reason",
-        "--comment",
-        metavar="TEXT",
-        default="",
-        help="your reason for this action, which is recorded and visible to other users",
-    )
-    command.add_argument(
-        "--initiator",
-        metavar="TEXT",
-        default="",
-        help="the name to record as the initiator (default: your local user@host)",
-    )
+    add_audit_options(command, "--reason", "--comment")
     add_wait(command, "follow the rollback until it finishes")
     add_web(command)
     add_options(command)
@@ -86,7 +75,7 @@ def _run_stop(service: Service, options: argparse.Namespace) -> int:
     if rolling and hold and options.execution == "latest":
         # Stop the held deployment. Any executions after its own were refused.
         execution = rolling.execution_of(hold) or execution
-    stopper = service.stopping(tell, options.initiator, options.reason)
+    stopper = service.stopping(tell, options.initiator or "", options.reason)
     result = _warn_if_still_deploying(service, stopper.stop(execution))
     execution = service.wiring.executions.describe(execution.id)
     stopped_deployment = result.effect is StopEffect.STOPPED_DEPLOYMENT

@@ -20,7 +20,6 @@ from quorumshift.domain.reconciler.repair import recommend_repair
 from quorumshift.domain.request.request import PREVIOUS, Request
 from quorumshift.files import BadFile, read_json
 from quorumshift.report.model.forecast import (
-    Change,
     DeploymentForecast,
     HandoverPlan,
     PlanPreview,
@@ -66,9 +65,10 @@ def read_plan(service: LiveService, query: PlanQuery) -> HandoverPlan:
         state.cluster, goal, service.wiring.dialect, service.wiring.policy
     )
     # `imagined` has the green tasks that the plan assumes, because they don't exist yet.
-    is_next_deployment = (
-        plan_preview.imagined and plan_preview.safe and not (deployment or state.busy)
-    )
+    if plan_preview.imagined and plan_preview.safe and not (deployment or state.busy):
+        path, engine = plan_preview.plan.path, service.wiring.blue_green
+        changes = list_deployment_changes(path, engine, service.configuration)
+        plan_preview = replace(plan_preview, changes=changes)
     plan_preview = replace(
         plan_preview,
         deployment=deployment,
@@ -76,7 +76,6 @@ def read_plan(service: LiveService, query: PlanQuery) -> HandoverPlan:
         irreversible=irreversible,
         bake_minutes=service.configuration.deployment.bake_minutes,
         busy=state.busy,
-        changes=_list_planned_changes(plan_preview, service) if is_next_deployment else (),
     )
     return build_handover_plan(plan_preview)
 
@@ -90,19 +89,6 @@ def build_handover_plan(preview: PlanPreview) -> HandoverPlan:
     deploying = has_green_tasks or bool(preview.deployment or preview.busy)
     rows = build_node_rows(observation, preview.policy, deploying=deploying)
     return HandoverPlan(preview, rows, format_task_counts(observation, preview.imagined))
-
-
-def _list_planned_changes(plan_preview: PlanPreview, service: LiveService) -> tuple[Change, ...]:
-    """List the mutating AWS and Raft calls that the next deployment would make."""
-    configuration = service.configuration
-    return list_deployment_changes(
-        plan_preview.plan.path,
-        service.wiring.blue_green,
-        has_build=bool(configuration.build_project),
-        saves_snapshots=bool(configuration.raft.snapshot_days),
-        has_lambda_checks=any(check.function for check in configuration.checks),
-        runs_commands=configuration.has_command_steps,
-    )
 
 
 def _read_observation_file(path: str) -> ClusterState:

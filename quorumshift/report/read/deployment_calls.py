@@ -6,6 +6,7 @@ from quorumshift.domain.handover.steps import OF_ECS, PathRow, StepKind
 from quorumshift.report.model.forecast import Change
 
 if TYPE_CHECKING:
+    from quorumshift.config import Configuration
     from quorumshift.engines.blue_green import BlueGreen
 
 # Conditions that ``quorumshift plan`` can't evaluate in advance.
@@ -43,18 +44,11 @@ _LOG_AND_NOTIFY = Change(
 
 
 def list_deployment_changes(
-    path: tuple[PathRow, ...],
-    engine: BlueGreen,
-    *,
-    has_build: bool,
-    saves_snapshots: bool,
-    has_lambda_checks: bool,
-    runs_commands: bool = False,
+    path: tuple[PathRow, ...], engine: BlueGreen, configuration: Configuration
 ) -> tuple[Change, ...]:
     """List every mutating call of a successful deployment whose handover follows ``path``.
 
-    ``runs_commands`` means that the service has pre-deploy commands. Tests compare the list with a
-    rehearsal's calls, for both blue/green engines.
+    Tests compare the list with a rehearsal's calls, for both blue/green engines.
     """
     step_kinds = dict.fromkeys(row.step.kind for row in path if row.step)
     # `OF_ECS` has the steps that call ECS instead of a node.
@@ -62,15 +56,15 @@ def list_deployment_changes(
     hook_calls = ["lambda:InvokeFunction"] if engine.has_async_hooks else []
     return (
         _CLAIM,
-        *([_BUILD] if has_build else []),
+        *([_BUILD] if configuration.build_project else []),
         _REGISTER,
-        *([_SNAPSHOT] if saves_snapshots else []),
-        *([_RUN_COMMANDS] if runs_commands else []),
+        *([_SNAPSHOT] if configuration.raft.snapshot_days else []),
+        *([_RUN_COMMANDS] if configuration.has_command_steps else []),
         _SCALING,
         Change(
             f"uses {engine.title} to start green, shift traffic and stop blue", engine.start_calls
         ),
-        *([_INVOKE_CHECKS] if has_lambda_checks else []),
+        *([_INVOKE_CHECKS] if any(check.function for check in configuration.checks) else []),
         _LOCKS,
         Change("moves the votes", ("states:StartExecution", *raft_calls)),
         *([_STOP_LEADER] if StepKind.END in step_kinds else []),

@@ -1,6 +1,7 @@
 """The access to a deployed service that the readers need."""
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING, cast
 
@@ -20,32 +21,25 @@ if TYPE_CHECKING:
     from quorumshift.names import Names
 
 
+@dataclass(eq=False, kw_only=True)
 class LiveService:
     """A deployed service, reached with the operator's credentials. It keeps one configuration,
     because the adapters in ``wiring`` keep the settings that they were built with."""
 
-    def __init__(
-        self,
-        configuration: Configuration,
-        names: Names,
-        *,
-        installed_environment: str,
-        get_account: Callable[[], Account],
-        client: Callable[..., Client],
-        warn: Callable[[str], None],
-    ) -> None:
-        """``installed_environment`` is the stacks' ``environment.name``, or empty if unknown.
-        ``warn`` tells the operator about a problem that doesn't stop the command."""
-        self.configuration = configuration
-        self.names = names
-        self.installed_environment = installed_environment
-        self._get_account = get_account
-        self.client = client
-        self.warn = warn
-        self.settings = Settings.unprovisioned(configuration)
+    configuration: Configuration
+    names: Names
+    installed_environment: str
+    """The ``environment.name`` of the stacks, or empty if it's unknown."""
+    get_account: Callable[[], Account]
+    client: Callable[..., Client]
+    warn: Callable[[str], None]
+    """Tells the operator about a problem that doesn't stop the command."""
+
+    def __post_init__(self) -> None:
+        self.settings = Settings.unprovisioned(self.configuration)
         self.wiring = Wiring(
             self.settings,
-            client,
+            self.client,
             is_command=True,
             locate=self._locate,
             deployed_listener=lambda: self.observe.read_variables().get(LISTENER_VARIABLE, ""),
@@ -54,7 +48,7 @@ class LiveService:
     @property
     def account(self) -> Account:
         """The service's account and Region. ``plan --observation`` runs without one."""
-        return self._get_account()
+        return self.get_account()
 
     def _locate(self, resource: str) -> str:
         if resource == "repository":

@@ -42,7 +42,7 @@ from quorumshift.install import creation, kms_key, reachability
 from quorumshift.install.assembly import Stack
 from quorumshift.install.changes import Obstacle, ResourceChange, StackEnding
 from quorumshift.install.lambda_memory import warn_of_less_memory
-from quorumshift.install.service_stacks import InstalledStack, ServiceStacks
+from quorumshift.install.service_stacks import ServiceStacks
 from quorumshift.install.stacks import Existing, StackFailed
 from quorumshift.names import KEEP
 from quorumshift.report.read.fleet import estimate_deployment_time, why_uninstall_must_wait
@@ -79,8 +79,7 @@ class GuardInstaller(Installer):
         stack = None if configuration.adopt.service else self.find_stack(f"{self.name}-service")
         if stack is None or stack.works:
             return ServiceStacks(configuration, ())
-        installed = InstalledStack(stack, self.stacks.read_template(stack))
-        return ServiceStacks(configuration, (installed,))
+        return self._read_alone(stack)
 
     @cached_property
     def failed_creations(self) -> list[creation.FailedCreation]:

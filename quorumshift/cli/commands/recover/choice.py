@@ -9,6 +9,7 @@ import shlex
 from datetime import UTC, datetime
 from pathlib import Path
 
+from quorumshift.adapters.aws.account import cli_options
 from quorumshift.cli.commands.recover.output import build_restore_command
 from quorumshift.cli.service import Service, tell
 from quorumshift.domain.errors import InvalidRequest
@@ -28,9 +29,7 @@ def explain_copy(service: Service, options: argparse.Namespace) -> bool:
     if not bucket or source.startswith(f"s3://{bucket}/"):
         return False
     copy = build_copy_location(bucket, f"{datetime.now(UTC):%Y-%m-%d}", options.snapshot)
-    account = ["--region", service.account.region]
-    if options.profile:
-        account += ["--profile", options.profile]
+    account = cli_options(service.account.region, options.profile)
     tell(
         "quorumshift recover: nothing was changed, because a snapshot must be in this service's "
         "bucket. Copy it there, and then restore the copy, which REPLACES the cluster's data:\n"
