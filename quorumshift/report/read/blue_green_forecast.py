@@ -52,22 +52,20 @@ def read_plan(service: LiveService, query: PlanQuery) -> HandoverPlan:
     """Plan the handover for the live cluster, or for the file in ``--observation``."""
     from quorumshift.usecases.handover import excuse_accepted_alarms
 
-    irreversible = service.configuration.deployment.irreversible
+    wiring, irreversible = service.wiring, service.configuration.deployment.irreversible
     if query.observation_file:
         deployment, state = None, _read_observation_file(query.observation_file)
     else:
         deployment, state = _observe_live_cluster(service, query.deployment)
         if deployment:
-            irreversible = service.wiring.deployments.describe(deployment).irreversible
+            irreversible = wiring.deployments.describe(deployment).irreversible
     state = excuse_accepted_alarms(state)
     goal = query.goal or state.goal
-    plan_preview = preview_handover(
-        state.cluster, goal, service.wiring.dialect, service.wiring.policy
-    )
+    plan_preview = preview_handover(state.cluster, goal, wiring.dialect, wiring.policy)
     # `imagined` has the green tasks that the plan assumes, because they don't exist yet.
     if plan_preview.imagined and plan_preview.safe and not (deployment or state.busy):
-        path, engine = plan_preview.plan.path, service.wiring.blue_green
-        changes = list_deployment_changes(path, engine, service.configuration)
+        path = plan_preview.plan.path
+        changes = list_deployment_changes(path, wiring.blue_green, service.configuration)
         plan_preview = replace(plan_preview, changes=changes)
     plan_preview = replace(
         plan_preview,
@@ -130,7 +128,7 @@ def excuse_degraded_alarms(
 
 
 def forecast_deployment(service: LiveService, request: Request) -> DeploymentForecast:
-    state = service.look()
+    wiring, state = service.wiring, service.look()
     if state.busy:
         return DeploymentForecast(busy=state.busy)
     observation, warnings = state.cluster, []
@@ -138,28 +136,26 @@ def forecast_deployment(service: LiveService, request: Request) -> DeploymentFor
         return DeploymentForecast(
             warnings=[_EMPTY_START_WARNING],
             may_start_empty=True,
-            empty_start_shift=service.wiring.blue_green.all_at_once,
+            empty_start_shift=wiring.blue_green.all_at_once,
         )
     if request.allow_degraded and accepts_full_database(observation):
         observation, warnings = excuse_full_database(observation), [_FULL_DATABASE_WARNING]
     verdict = service.verdict(observation)
-    reason = suggest_override(verdict.sentence, observation, service.wiring.policy)
+    reason = suggest_override(verdict.sentence, observation, wiring.policy)
     refusals = [reason] if verdict.decision is Decision.ABORT else []
     waits = (
         [f"the deployment will wait for the cluster to settle: {reason}"]
         if verdict.decision is Decision.WAIT
         else []
     )
-    if request.allow_degraded and is_degraded(observation, service.wiring.policy):
+    if request.allow_degraded and is_degraded(observation, wiring.policy):
         evidence = verdict.evidence
         refusals = []
         waits = [
             f"the cluster is degraded (healthy voters: {len(evidence.healthy)}, needed for a "
             f"quorum: {evidence.quorum})"
         ]
-    plan_preview = preview_handover(
-        observation, Colour.GREEN, service.wiring.dialect, service.wiring.policy
-    )
+    plan_preview = preview_handover(observation, Colour.GREEN, wiring.dialect, wiring.policy)
     if plan_preview.plan.decision is PlanDecision.BLOCKED and not refusals:
         refusals.append(f"the vote handover is blocked: {plan_preview.plan.sentence}")
     summary = f"{summarize_handover(plan_preview)}; `quorumshift plan` shows each step"

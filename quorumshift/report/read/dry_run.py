@@ -69,13 +69,10 @@ def find_refusal(
         if checked := choose_forecaster(service).prepare_verification(service, request, file):
             _verify(service, checked, revision)
         if service.configuration.is_blue_green:
+            wiring = service.wiring
             if not request.allow_degraded:
-                _check_if_permitted(
-                    service, "the handovers", service.wiring.preflight.refuse_handover
-                )
-            service.wiring.blue_green.check_start(
-                service.wiring.context, service.configuration, new
-            )
+                _check_if_permitted(service, "the handovers", wiring.preflight.refuse_handover)
+            wiring.blue_green.check_start(wiring.context, service.configuration, new)
     except (*_REFUSALS, ClusterUnsafe, ClusterUnsettled) as refusal:
         return str(refusal)
     return ""
