@@ -7,6 +7,7 @@ commit's.
 
 import json
 from pathlib import Path
+from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
@@ -210,7 +211,7 @@ def test_a_request_without_update_sidecars_keeps_their_image_and_warns(account):
 @pytest.mark.extended
 def test_the_cli_updates_a_sidecar_that_shares_the_image(account):
     file = preview.DefinitionFile(FILE, write_task_definition(app=STALE, worker=STALE, proxy=ENVOY))
-    _, contents = preview.pin_file_image(account, file, COMMIT)
+    _, contents = preview.pin_file_image(SimpleNamespace(wiring=account), file, COMMIT)
     images = [one["image"] for one in contents["containerDefinitions"]]
     assert images == [account.built, account.built, ENVOY]
 
@@ -222,12 +223,13 @@ def test_repeating_a_build_under_the_same_execution_name_requires_the_same_file(
             FILE, write_task_definition(level, app=STALE) | {"networkMode": "host"}
         )
 
-    _, contents = preview.pin_file_image(account, read_file("debug"), PENDING_IMAGE)
+    service = SimpleNamespace(wiring=account, live=SimpleNamespace(wiring=account))
+    _, contents = preview.pin_file_image(service.live, read_file("debug"), PENDING_IMAGE)
     revision = account.definitions.register_file(contents)
     execution = Mock(request={"taskDefinition": revision})
-    assert _register_definition(account, read_file("debug"), PENDING_IMAGE, execution) == revision
+    assert _register_definition(service, read_file("debug"), PENDING_IMAGE, execution) == revision
     with pytest.raises(InvalidRequest, match="its task definition differs"):
-        _register_definition(account, read_file("trace"), PENDING_IMAGE, execution)
+        _register_definition(service, read_file("trace"), PENDING_IMAGE, execution)
 
 
 def test_a_push_without_an_image_input_warns_unless_pinned_or_tagged_with_the_commit():
