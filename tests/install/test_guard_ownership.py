@@ -176,7 +176,7 @@ def test_commands_use_the_installed_configuration_and_warn_if_the_file_differs(
         load(prod),
         "",
     )
-    assert build_cli_service("deploy", config=other).settings.approve == ()
+    assert build_cli_service("deploy", config=other).wiring.settings.approve == ()
     assert "differs from the installed guard in deployment.approve." in capsys.readouterr().err
     assert build_cli_service("doctor", config=other).configuration == load(other)
 
