@@ -18,7 +18,6 @@ _CLI_ONLY_MODULES = (
     "bundle.py",
     "cdk.py",
     "starter.py",
-    "adapters/aws/ecs/architecture.py",
     "adapters/aws/formation.py",
     "adapters/aws/keep_revision.py",
     "config/drift.py",

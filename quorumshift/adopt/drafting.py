@@ -34,7 +34,7 @@ from quorumshift.config.deployment import MAX_DEADLINE_MINUTES, MAX_OWN_ALARMS, 
 from quorumshift.config.keys import ARM64
 from quorumshift.config.raft import Raft
 from quorumshift.config.service import looks_secret
-from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
+from quorumshift.domain.ecs.services import ON_DEMAND, SPOT
 from quorumshift.domain.handover.steps import DEPARTURE_SECONDS
 from quorumshift.domain.releases import FORMAT
 
@@ -71,7 +71,7 @@ def draft_running_service(running: RunningService) -> str:
             header = [f"[{title}]"] if title else []
             tables.append("\n".join([*header, *lines]))
     text = "\n\n".join(tables)
-    tags = {tag["key"]: tag.get("value", "") for tag in running.described.get("tags") or ()}
+    tags = {tag["key"]: tag.get("value", "") for tag in running.ecs.described.get("tags") or ()}
     return insert_team_tables(f"{text}\n", tags, running.cluster)
 
 
@@ -93,31 +93,32 @@ def _draft_service(running: RunningService) -> Iterator[str]:
         yield _format_key("container", running.app.name)
     if port := _choose_service_port(running):
         yield _format_key("port", port)
-    if running.health_path and not running.grpc:
-        yield _format_key("health_path", running.health_path)
+    if running.target_group.health_path and not running.grpc:
+        yield _format_key("health_path", running.target_group.health_path)
     if running.health_elsewhere:
-        yield _format_key("health_port", running.health_port)
+        yield _format_key("health_port", running.target_group.health_port)
         # The hooks then need a path to test on the traffic port, which only the operator knows.
         yield '# trial_path = "/"'
     yield _format_key("desired_count", running.nodes)
-    if running.cpu and running.memory and not (running.rolls and running.foreign_capacity):
-        yield _format_key("cpu", running.cpu)
-        yield _format_key("memory", running.memory)
-    if running.architecture == ARM64:
+    definition = running.definition
+    if definition.cpu and definition.memory and not (running.rolls and running.foreign_capacity):
+        yield _format_key("cpu", definition.cpu)
+        yield _format_key("memory", definition.memory)
+    if definition.architecture == ARM64:
         yield _format_key("architecture", ARM64)
-    if running.app is not None and running.app.stop_seconds:
+    if running.app is not None and running.app.stop_timeout:
         # A leader needs DEPARTURE_SECONDS to leave the cluster.
-        stop_seconds = max(running.app.stop_seconds, DEPARTURE_SECONDS)
+        stop_seconds = max(running.app.stop_timeout, DEPARTURE_SECONDS)
         yield _format_key("stop_timeout_seconds", min(stop_seconds, _MAX_STOP_SECONDS))
-    if running.grace_seconds:
-        yield _format_key("health_grace_seconds", min(running.grace_seconds, _MAX_GRACE_SECONDS))
+    if grace_seconds := running.ecs.grace_seconds:
+        yield _format_key("health_grace_seconds", min(grace_seconds, _MAX_GRACE_SECONDS))
     if running.capacity and running.capacity.keys() <= {ON_DEMAND, SPOT}:
         weights = ", ".join(
             f"{name} = {weight}" for name, weight in sorted(running.capacity.items())
         )
         yield f"capacity_providers = {{ {weights} }}"
-        if running.on_demand_base and SPOT in running.capacity:
-            yield _format_key("on_demand_base", min(running.on_demand_base, _MAX_ON_DEMAND_BASE))
+        if (base := running.ecs.serving.on_demand_base) and SPOT in running.capacity:
+            yield _format_key("on_demand_base", min(base, _MAX_ON_DEMAND_BASE))
 
 
 def _choose_service_port(running: RunningService) -> int:
@@ -126,7 +127,7 @@ def _choose_service_port(running: RunningService) -> int:
     The load balancer's target port comes first. A rolling service falls back to the server's client
     port, then to the container's mapped ports, and never uses the peer port.
     """
-    balancer_ports = (running.container.port,) if running.container else ()
+    balancer_ports = (running.target.port,) if running.container else ()
     if not running.rolls:
         return next(iter(balancer_ports), 0)
     raft_keys = running.raft_keys
@@ -171,11 +172,11 @@ def _draft_adopt(running: RunningService) -> Iterator[str]:
     if ports := _format_host_port_range(running):
         yield _format_key("host_ports", ports)
     yield _format_key("cluster", True)
-    if running.balancer:
-        yield _format_key("load_balancer", running.balancer)
-        yield _format_key("load_balancer_dns_name", running.balancer_dns)
-        if running.balancer_groups:
-            yield _format_key("load_balancer_security_group", running.balancer_groups[0])
+    if running.balancer.arn:
+        yield _format_key("load_balancer", running.balancer.arn)
+        yield _format_key("load_balancer_dns_name", running.balancer.dns_name)
+        if running.balancer.placement.groups:
+            yield _format_key("load_balancer_security_group", running.balancer.placement.groups[0])
     if len(running.groups) == 2 and running.is_ours_to_deploy:
         yield _format_key("blue_target_group", running.groups[0])
         yield _format_key("green_target_group", running.groups[1])
@@ -187,16 +188,17 @@ def _draft_adopt(running: RunningService) -> Iterator[str]:
         yield _format_key("service", True)
         if running.has_group:
             yield _format_key("deployment_group", True)
-        if running.task_role:
-            yield _format_key("task_role", running.task_role)
-        if running.execution_role:
-            yield _format_key("execution_role", running.execution_role)
+        definition = running.definition
+        if definition.task_role:
+            yield _format_key("task_role", definition.task_role)
+        if definition.execution_role:
+            yield _format_key("execution_role", definition.execution_role)
         sibling_roles = {
             role
             for sibling in running.siblings
-            for role in (sibling.task_role, sibling.execution_role)
+            for role in (sibling.definition.task_role, sibling.definition.execution_role)
         }
-        if other_roles := sibling_roles - {"", running.task_role, running.execution_role}:
+        if other_roles := sibling_roles - {"", definition.task_role, definition.execution_role}:
             yield _format_key("other_roles", tuple(sorted(other_roles)))
         # The roles with which ECS invokes the service's existing lifecycle hooks.
         if hook_roles := {role for _, role in running.safeguards.hook_roles}:
@@ -208,9 +210,9 @@ def _format_host_port_range(running: RunningService) -> str:
     Return an empty string if none differs from the server's port."""
     port = running.raft_keys.get("port", Raft().port)
     host_ports = {
-        node.host_ports[port]  # keyed by container port
+        node.definition.host_ports[port]  # keyed by container port
         for node in running.services
-        if port in node.host_ports
+        if port in node.definition.host_ports
     } - {port}
     if 0 in host_ports:  # ECS picks a port from the dynamic range
         host_ports = host_ports - {0} | {FIRST_DYNAMIC, LAST_DYNAMIC}
@@ -241,7 +243,7 @@ def _draft_names(running: RunningService) -> Iterator[str]:
     yield _format_key("cluster", running.cluster)
     if running.is_ours_to_deploy:
         yield _format_key("service", running.service)
-    names = {"family": running.family}
+    names = {"family": running.definition.family}
     if running.has_group:
         names |= {"application": running.application, "deployment_group": running.deployment_group}
     if running.has_own_repository:

@@ -27,7 +27,9 @@ To *adopt* a service is to manage the existing one, instead of creating one in q
 from collections.abc import Iterator
 
 from quorumshift import registry
+from quorumshift.adapters.aws.load_balancer import Listener
 from quorumshift.adopt import presets
+from quorumshift.adopt.recognition import is_sidecar
 from quorumshift.adopt.running_service import RunningService
 from quorumshift.config.deployment import MAX_OWN_ALARMS
 from quorumshift.config.load_balancer import accepts_any_2xx, accepts_only_2xx
@@ -88,27 +90,26 @@ def refuse_unsupported(running: RunningService) -> None:
 
 def _find_unsupported_features(running: RunningService) -> Iterator[str]:
     """Yield each reason why this ECS service can't be adopted at all."""
-    if running.express:
+    if running.ecs.is_express:
         yield "ECS Express Mode manages its load balancer and deployments"
-    elif not (running.targets or running.rolls):
+    elif not (running.ecs.serving_targets or running.rolls):
         yield "it has no load balancer, which blue/green deployments need to shift traffic"
     if running.balancer_kind not in ("", "application"):
         yield (
             f"it uses a {running.balancer_kind.title()} Load Balancer, but blue/green deployments "
             "require an Application Load Balancer"
         )
-    if running.daemon:
+    if running.ecs.is_daemon:
         yield (
             "it uses the DAEMON scheduling strategy, so its tasks start and stop with the "
             "container instances"
         )
     supported_modes = ("awsvpc", "host", "bridge") if running.rolls else ("awsvpc",)
-    if running.network_mode not in ("", *supported_modes):
+    if (mode := running.definition.network_mode) not in ("", *supported_modes):
         yield (
-            f"it uses the {running.network_mode} network mode, but each node needs its own IP "
-            "address (awsvpc mode)"
+            f"it uses the {mode} network mode, but each node needs its own IP address (awsvpc mode)"
         )
-    if running.ipv6:
+    if running.target_group.ipv6:
         yield "its target groups use IPv6, but quorumshift identifies nodes by IPv4 address"
 
 
@@ -147,7 +148,7 @@ def _review_service(running: RunningService) -> Iterator[str]:
             "using the original configuration file, and do not deploy stacks from this one"
             + (stack_advice if running.our_stack else "")
         )
-    if any(node.deploying for node in running.services):
+    if any(node.ecs.is_deploying for node in running.services):
         yield "a deployment is in progress. Generate this file again after the deployment finishes"
     if running.namesake:
         yield (
@@ -191,7 +192,7 @@ def _review_percentages(running: RunningService) -> Iterator[str]:
     min_nodes = 2 if is_shared_preset else 1
     findings = {
         node.service: Percentages(
-            service=node.described,
+            service=node.ecs.described,
             voters=node.desired,
             static=is_static,
             votes_by_itself=promotes_automatically,
@@ -238,20 +239,21 @@ def _review_routing(running: RunningService) -> Iterator[str]:
             "set this key to its ARN. "
             f"{group_advice if running.has_group else 'Do not change the ECS service'}"
         )
-    if running.test is not None and running.test.authenticates:
+    if running.test is not None and _authenticates(running.test):
         yield (
             "adopt.test_listener: the listener requires authentication, which the lifecycle hooks "
             "do not support. Remove the authentication, and allow access only from the Lambda "
             "functions"
         )
-    if running.test is not None and running.test.conditions:
+    if running.test and running.test.route.conditions and not running.test.route.catches_all:
+        fields = (condition["Field"] for condition in running.test.route.conditions)
         yield (
             "adopt.test_listener: the listener rule has conditions "
-            f"({', '.join(running.test.conditions)}). Check that they match the lifecycle hooks' "
+            f"({', '.join(fields)}). Check that they match the lifecycle hooks' "
             "test requests, which go to the trial path on "
-            + ("load_balancer.host" if running.secured else running.balancer_dns)
+            + ("load_balancer.host" if running.secured else running.balancer.dns_name)
         )
-    if running.secured and running.production and not running.production.secured:
+    if running.secured and running.production and running.production.protocol != "HTTPS":
         yield (
             "adopt.test_listener: the test listener uses HTTPS, but the production listener uses "
             "HTTP. Use the same protocol for both"
@@ -306,6 +308,14 @@ def _review_safeguards(running: RunningService) -> Iterator[str]:
         )
 
 
+def _authenticates(listener: Listener) -> bool:
+    """Whether the listener requires a client certificate, a login or a token."""
+    actions = (action["Type"] for action in listener.route.actions)
+    return listener.verifies_clients or any(
+        action.startswith(("authenticate", "jwt")) for action in actions
+    )
+
+
 def _review_health_check(running: RunningService) -> Iterator[str]:
     """Yield to-dos if the lifecycle hooks can't reuse the target group's health check or protocol
     to test new tasks."""
@@ -313,10 +323,10 @@ def _review_health_check(running: RunningService) -> Iterator[str]:
         "service.health_path and service.health_port: set these to an HTTP endpoint on the task "
         "that returns 200"
     )
-    codes = running.health_codes or "200"
+    codes = running.target_group.health_codes or "200"
     if running.grpc:
         yield endpoint_advice
-    elif running.health_secured:
+    elif running.target_group.health_protocol == "HTTPS":
         yield (
             f"{endpoint_advice}. The target group's health check uses HTTPS, but the lifecycle "
             "hooks can only check tasks over HTTP"
@@ -333,7 +343,7 @@ def _review_health_check(running: RunningService) -> Iterator[str]:
             "service.trial_path or service.websocket_path: set one of these to a path on the "
             "container's traffic port, because the health check uses a different port"
         )
-    if running.protocol == "HTTP2":
+    if running.target_group.protocol == "HTTP2":
         yield (
             "load_balancer.grpc: the target groups use HTTP/2, but the lifecycle hooks support "
             "only HTTP/1.1 and gRPC. Set this key if the tasks serve gRPC. Otherwise, use "
@@ -403,11 +413,11 @@ def _review_containers(running: RunningService) -> Iterator[str]:
     )
     if reason:
         yield f"cluster.membership: {reason}; {membership.FIX}"
-    # Even a sidecar is a candidate if it receives the load balancer's traffic (``port``).
+    # Even a sidecar is a candidate if it receives the load balancer's traffic.
     other_candidates = [
         container.name
         for container in running.containers
-        if container is not app and (container.port or not container.is_sidecar)
+        if container is not app and (container is running.container or not is_sidecar(container))
     ]
     if other_candidates:
         yield (
@@ -422,8 +432,8 @@ def _review_containers(running: RunningService) -> Iterator[str]:
         )
     if (
         running.is_ours_to_deploy
-        and running.family  # empty if the task definition couldn't be read
-        and not (running.execution_role or running.rolls)
+        and running.definition.family  # empty if the task definition couldn't be read
+        and not (running.definition.execution_role or running.rolls)
     ):
         yield (
             "adopt.execution_role: the task definition has no execution role. Deploy a revision "
@@ -468,12 +478,12 @@ def _review_network(running: RunningService) -> Iterator[str]:
             "adopt.tasks_security_group: the tasks have several security groups, and the first was "
             "selected. Check that it is the right one"
         )
-    if len(running.balancer_groups) > 1:
+    if len(running.balancer.placement.groups) > 1:
         yield (
             "adopt.load_balancer_security_group: the load balancer has several security groups, "
             "and the first was selected. Check that it is the right one"
         )
-    if running.public_ip and not running.asks_only_ecs:
+    if running.ecs.serving.placement.public_ip and not running.asks_only_ecs:
         yield (
             "adopt.private_subnets: the tasks use public IP addresses, which Lambda functions "
             "cannot have. Set this key to subnets that have a route to a NAT gateway"

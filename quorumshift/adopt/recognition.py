@@ -8,15 +8,13 @@ wins.
 import functools
 import re
 import tomllib
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from collections.abc import Iterable
+from typing import NamedTuple
 
 from quorumshift import registry
 from quorumshift.adopt import presets
 from quorumshift.config.schema import load_extensions
-from quorumshift.doctor.service import parse_mapped_ports
-from quorumshift.domain.request.images import EcrRegistry, parse_ecr_host
+from quorumshift.domain.ecs.task_definitions import Container
 
 _SIDECAR_WORDS = re.compile(
     r"nginx|envoy|haproxy|traefik|caddy|httpd|proxy|fluent|firelens|log.?router|datadog|newrelic"
@@ -30,73 +28,15 @@ _MIN_SURE_WEIGHT = 2
 """The total weight from which the operator needn't confirm the server. A single port weighs 1."""
 
 
-@dataclass(frozen=True, slots=True)
-class RunningContainer:
-    """A container in the revision that the service runs.
-
-    ``port``: the port that receives the load balancer's requests, or 0 if none does.
-    ``ports``: all mapped ports.
-    ``environment``: the plain-text variables.
-    ``secrets``: each secret variable's ``valueFrom``: a name, an ARN, or an ARN with a JSON key.
-    ``stop_seconds``: the time between SIGTERM and SIGKILL, or 0 if it isn't set.
-    ``optional``: the container isn't essential, so the task continues if it exits.
-    ``command``: the entry point followed by the command.
-    ``health_command``: the health check's command, if there is one.
-    """
-
-    name: str
-    port: int
-    image: str = ""
-    ports: tuple[int, ...] = ()
-    environment: Mapping[str, str] = field(default_factory=dict)
-    secrets: Mapping[str, str] = field(default_factory=dict)
-    stop_seconds: int = 0
-    optional: bool = False
-    command: str = ""
-    health_command: str = field(default="", repr=False)
-
-    @property
-    def registry(self) -> EcrRegistry | None:
-        """The private ECR registry of the container's image; ``None`` if it is from elsewhere."""
-        return parse_ecr_host(self.image.partition("/")[0])
-
-    @property
-    def image_name(self) -> str:
-        """The image's name without its registry, path, tag or digest."""
-        return re.split("[:@]", self.image.rpartition("/")[2])[0]
-
-    @property
-    def is_sidecar(self) -> bool:
-        """Whether the container looks like a proxy, an agent or a job."""
-        return self.optional or self.is_agent
-
-    @property
-    def is_agent(self) -> bool:
-        """Whether the container or its image is named like a proxy or an agent, whose health says
-        nothing about the server."""
-        return bool(_SIDECAR_WORDS.search(f"{self.name} {self.image.split('/')[-1]}"))
+def is_sidecar(container: Container) -> bool:
+    """Whether the container looks like a proxy, an agent or a job."""
+    return container.optional or is_agent(container)
 
 
-def parse_container(definition: Mapping[str, Any], port: int = 0) -> RunningContainer:
-    """Parse an ECS container definition. ``port`` is the port that receives the load balancer's
-    requests."""
-    return RunningContainer(
-        name=str(definition["name"]),
-        port=port,
-        image=str(definition.get("image") or ""),
-        ports=tuple(sorted(parse_mapped_ports(definition))),
-        environment={
-            variable["name"]: variable.get("value", "")
-            for variable in definition.get("environment") or ()
-        },
-        secrets={secret["name"]: secret["valueFrom"] for secret in definition.get("secrets") or ()},
-        stop_seconds=int(definition.get("stopTimeout") or 0),
-        optional=definition.get("essential") is False,
-        command=" ".join(
-            (*(definition.get("entryPoint") or ()), *(definition.get("command") or ()))
-        ),
-        health_command=" ".join((definition.get("healthCheck") or {}).get("command") or ()),
-    )
+def is_agent(container: Container) -> bool:
+    """Whether the container or its image is named like a proxy or an agent, whose health says
+    nothing about the server."""
+    return bool(_SIDECAR_WORDS.search(f"{container.name} {container.image.split('/')[-1]}"))
 
 
 class ServerMatch(NamedTuple):
@@ -122,7 +62,7 @@ class _ServerSigns(NamedTuple):
     port: int | None
     peer_port: int | None
 
-    def weigh(self, container: RunningContainer) -> int:
+    def weigh(self, container: Container) -> int:
         """Return the total weight of this server's signs in a container, or 0 if there are none.
 
         A partial match of the image name counts only together with a port, because a client's image
@@ -134,14 +74,14 @@ class _ServerSigns(NamedTuple):
         )
         ports = {self.port, self.peer_port} & {*container.ports}
         distinctive_ports = ports - _COMMON_PORTS
-        is_in_image_name = any(
-            word in self.programs for word in re.split("[-_.]", container.image_name)
-        )
+        # The image's name without its registry, path, tag or digest.
+        image_name = re.split("[:@]", container.image.rpartition("/")[2])[0]
+        is_in_image_name = any(word in self.programs for word in re.split("[-_.]", image_name))
         has_variable = any(
             key.startswith(self.variables) for key in (*container.environment, *container.secrets)
         )
         signs = (
-            (6, container.image_name in self.programs),
+            (6, image_name in self.programs),
             (4, any(program in self.programs for program in executables)),
             (3, has_variable),
             (2, is_in_image_name and bool(ports)),
@@ -151,18 +91,16 @@ class _ServerSigns(NamedTuple):
         return sum(weight for weight, is_present in signs if is_present)
 
 
-def recognise_server(
-    containers: Iterable[RunningContainer], *, include_presets: bool
-) -> ServerMatch:
+def recognise_server(containers: Iterable[Container], *, include_presets: bool) -> ServerMatch:
     """Return the server that a task most likely runs. A sidecar counts only if no other container
     matches any server."""
     matches = [
-        (container.is_sidecar, ServerMatch(signs.server, weight))
+        (is_sidecar(container), ServerMatch(signs.server, weight))
         for container in containers
         for signs in (*_list_built_in_signs(), *(_list_preset_signs() if include_presets else ()))
         if (weight := signs.weigh(container))
     ]
-    main_matches = [match for is_sidecar, match in matches if not is_sidecar]
+    main_matches = [match for in_sidecar, match in matches if not in_sidecar]
     candidates = main_matches or [match for _, match in matches]
     return max(candidates, key=lambda match: match.weight, default=ServerMatch())
 

@@ -10,36 +10,18 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from quorumshift import registry
+from quorumshift.adapters.aws.load_balancer import Balancer, Listener, TargetGroup
 from quorumshift.adopt import presets
-from quorumshift.adopt.recognition import RunningContainer, ServerMatch, recognise_server
+from quorumshift.adopt.recognition import ServerMatch, is_agent, is_sidecar, recognise_server
 from quorumshift.doctor.liveness import is_liveness_command, is_liveness_path
 from quorumshift.doctor.preset_fit import is_in_cluster_mode
-from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
 from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY
-from quorumshift.domain.request.images import EcrRegistry, repository_of
+from quorumshift.domain.ecs.services import ON_DEMAND, SPOT, Service, Target
+from quorumshift.domain.ecs.task_definitions import Container, Definition
+from quorumshift.domain.request.images import EcrRegistry, parse_ecr_host, repository_of
 from quorumshift.names import HOOKS, Names, to_kebab_case
 
 _LONGEST_NAME = 25
-
-
-@dataclass(frozen=True, slots=True)
-class RunningListener:
-    """A listener of the load balancer.
-
-    ``arn``: the listener's.
-    ``port``: where it listens.
-    ``secured``: it speaks HTTPS.
-    ``certificate``: ARN of its certificate.
-    ``authenticates``: it wants a login, a token or a client's certificate.
-    ``conditions``: what the service's rule asks of a request, such as ``host-header``.
-    """
-
-    arn: str
-    port: int
-    secured: bool = False
-    certificate: str = ""
-    authenticates: bool = False
-    conditions: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,42 +62,19 @@ class RunningService:
     ``service``: its name.
     ``controller``: the type of its deployment controller.
     ``desired``: how many tasks it should have.
+    ``ecs``: the service's other settings.
     ``registry``: the one of its account and region.
-    ``express``: ECS Express Mode manages it.
-    ``daemon``: it runs one task on each instance.
     ``rolls``: it has rolling deployments, and is guarded in place.
     ``siblings``: the services of the other nodes, if there are several.
     ``noticed``: the names of services that were not named, and look like further nodes.
-    ``deploying``: a deployment is running.
-    ``family``: of its task definitions.
-    ``network_mode``: of its task definition.
-    ``host_ports``: port of a container → that of the instance, 0 for a dynamic one.
-    ``cpu``: of a task, in units of 1/1,024 vCPU.
-    ``memory``: of a task, in MiB.
-    ``architecture``: the CPU architecture that its task definition sets.
-    ``task_role``: ARN.
-    ``execution_role``: ARN.
-    ``container``: the one that the load balancer talks to.
-    ``others``: the other containers.
-    ``launch_type``: as ECS names it.
-    ``capacity``: capacity provider → weight.
-    ``on_demand_base``: how many tasks run on demand before the weights count.
-    ``grace_seconds``: how long a new task may fail its health check.
+    ``definition``: the task definition that it runs.
+    ``target``: the container and port that the load balancer talks to.
     ``vpc``: id.
     ``subnets``: ids of the tasks' subnets.
-    ``public_ip``: each task has a public address.
     ``security_groups``: ids of the tasks' security groups.
-    ``health_path``: of the health check.
-    ``health_port``: of the health check.
-    ``health_codes``: the statuses that pass it, such as ``200,302``.
-    ``health_secured``: it speaks HTTPS.
-    ``protocol``: what the target groups speak: ``HTTP1``, ``HTTP2`` or ``GRPC``.
-    ``ipv6``: the target groups take IPv6 addresses.
-    ``targets``: in how many target groups each task is.
-    ``balancer``: ARN of the load balancer.
+    ``target_group``: the one that serves, if the service has blue/green deployments.
+    ``balancer``: the load balancer. It has only an ARN if it could not be read.
     ``balancer_kind``: ``application``, ``network``, ``gateway`` or ``classic``.
-    ``balancer_dns``: its DNS name.
-    ``balancer_groups``: ids of its security groups.
     ``groups``: ARNs of the target groups; the one that serves comes first.
     ``production``: the production listener.
     ``test``: the test listener.
@@ -130,7 +89,6 @@ class RunningService:
     ``our_stack``: a stack of quorumshift with such a name.
     ``by_guard``, ``by_region``: the keys of ``[names]`` with which that stack was made.
     ``unseen``: what could not be read, one sentence each.
-    ``described``: as DescribeServices returns it.
     ``chosen``: the preset that the operator has named.
     ``empty_disks``: no volume of its revision outlives a task.
     ``target_check``: port and path of a rolling service's health check by plain HTTP.
@@ -140,45 +98,22 @@ class RunningService:
     service: str
     controller: str
     desired: int = 0
+    ecs: Service = field(default_factory=Service)
     registry: EcrRegistry | None = None
-    express: bool = False
-    daemon: bool = False
     rolls: bool = False
     siblings: tuple[RunningService, ...] = ()
     noticed: tuple[str, ...] = ()
-    deploying: bool = False
-    family: str = ""
-    network_mode: str = ""
-    host_ports: Mapping[int, int] = field(default_factory=dict)
-    cpu: int = 0
-    memory: int = 0
-    architecture: str = ""
-    task_role: str = ""
-    execution_role: str = ""
-    container: RunningContainer | None = None
-    others: tuple[RunningContainer, ...] = ()
-    launch_type: str = ""
-    capacity: Mapping[str, int] = field(default_factory=dict)
-    on_demand_base: int = 0
-    grace_seconds: int = 0
+    definition: Definition = field(default_factory=Definition)
+    target: Target = field(default_factory=Target)
     vpc: str = ""
     subnets: tuple[str, ...] = ()
-    public_ip: bool = False
     security_groups: tuple[str, ...] = ()
-    health_path: str = ""
-    health_port: int = 0
-    health_codes: str = ""
-    health_secured: bool = False
-    protocol: str = ""
-    ipv6: bool = False
-    targets: int = 0
-    balancer: str = ""
+    target_group: TargetGroup = field(default_factory=TargetGroup)
+    balancer: Balancer = field(default_factory=Balancer)
     balancer_kind: str = ""
-    balancer_dns: str = ""
-    balancer_groups: tuple[str, ...] = ()
     groups: tuple[str, ...] = ()
-    production: RunningListener | None = None
-    test: RunningListener | None = None
+    production: Listener | None = None
+    test: Listener | None = None
     left_behind: tuple[str, ...] = ()
     application: str = ""
     deployment_group: str = ""
@@ -190,7 +125,6 @@ class RunningService:
     by_guard: bool = False
     by_region: bool = False
     unseen: tuple[str, ...] = ()
-    described: Mapping[str, Any] = field(default_factory=dict, repr=False, compare=False)
     observe_only: bool = field(default=False, kw_only=True)
     """Whether ``--observe`` was given."""
     chosen: str = ""
@@ -227,9 +161,14 @@ class RunningService:
         return tuple(groups[1:])
 
     @property
+    def capacity(self) -> dict[str, int]:
+        """The weight of each capacity provider that has one."""
+        return {one.provider: one.weight for one in self.ecs.serving.capacity if one.weight}
+
+    @property
     def foreign_capacity(self) -> set[str]:
         """The launch type and capacity providers that are not Fargate's."""
-        return {self.launch_type, *self.capacity} - {"", ON_DEMAND, SPOT}
+        return {self.ecs.serving.launch_type, *self.capacity} - {"", ON_DEMAND, SPOT}
 
     @property
     def name(self) -> str:
@@ -245,10 +184,9 @@ class RunningService:
             return ""
         if foreign := self.foreign_capacity:
             return f"its tasks run on {', '.join(sorted(foreign))} instead of Fargate"
-        if self.targets > 1:
+        if (targets := len(self.ecs.serving_targets)) > 1:
             return (
-                f"it uses {self.targets} target groups, and a deployment can shift traffic for "
-                "only one"
+                f"it uses {targets} target groups, and a deployment can shift traffic for only one"
             )
         if self.controller not in ("ECS", OF_CODEDEPLOY):
             return f"it uses the {self.controller} deployment controller"
@@ -283,20 +221,25 @@ class RunningService:
         return tuple(name for name in dict.fromkeys(names) if name not in ours)
 
     @property
-    def containers(self) -> tuple[RunningContainer, ...]:
-        """All containers, starting with the one behind the load balancer."""
-        return (self.container, *self.others) if self.container else self.others
+    def container(self) -> Container | None:
+        """The container that the load balancer talks to."""
+        return self.definition.find_container(self.target.container) if self.target.port else None
 
     @property
-    def app(self) -> RunningContainer | None:
+    def containers(self) -> list[Container]:
+        """All containers, starting with the one behind the load balancer."""
+        return sorted(self.definition.containers, key=lambda one: one is not self.container)
+
+    @property
+    def app(self) -> Container | None:
         """The container whose image a deployment most likely replaces: no sidecar, with an image
         from ECR, and of those the load balancer's, or else the Raft server's."""
         return min(
             self.containers,
             key=lambda one: (
-                one.is_sidecar,
-                not one.registry,
-                not one.port,
+                is_sidecar(one),
+                not _find_registry(one),
+                one is not self.container,
                 -recognise_server([one], include_presets=self.rolls).weight,
             ),
             default=None,
@@ -357,14 +300,14 @@ class RunningService:
         """For an unknown server: the port and the line of ``[raft.declared]`` that ask the health
         check which it has already. A sign of life is not enough: in place of such a command it
         names a container to add. The line is empty if there is nothing to go by."""
-        ports = (self.container.port,) if self.container else self.app.ports if self.app else ()
+        ports = (self.target.port,) if self.container else self.app.ports if self.app else ()
         port, path = self.target_check or (0, "")
         port = port or next(iter(ports), 0)
         if path and not is_liveness_path(path):
             return port, f"ready = {json.dumps(path)}"
         checked = [one for one in (self.app, *self.containers) if one and one.health_command]
         for container in checked:
-            if not (container.is_agent or is_liveness_command(container.health_command)):
+            if not (is_agent(container) or is_liveness_command(container.health_command)):
                 return port, f"ready_container = {json.dumps(container.name)}"
         return port, 'ready_container = "ready"' if self.checks_only_life and not path else ""
 
@@ -412,20 +355,20 @@ class RunningService:
     @property
     def grpc(self) -> bool:
         """Whether the health check is a gRPC method."""
-        return self.protocol == "GRPC"
+        return self.target_group.protocol == "GRPC"
 
     @property
     def health_elsewhere(self) -> bool:
         """Whether the health check is on another port than the users' requests."""
         if self.grpc or self.container is None:
             return False
-        return self.health_port not in {0, self.container.port}
+        return self.target_group.health_port not in {0, self.target.port}
 
     @property
     def secured(self) -> bool:
         """Whether the hooks must speak HTTPS."""
         listener = (self.is_ours_to_deploy and self.test) or self.production
-        return listener is not None and listener.secured
+        return listener is not None and listener.protocol == "HTTPS"
 
     @property
     def repository(self) -> str:
@@ -435,8 +378,13 @@ class RunningService:
     @property
     def has_own_repository(self) -> bool:
         """Whether the image's repository is in the service's account and region."""
-        found = self.app.registry if self.app else None
+        found = _find_registry(self.app) if self.app else None
         return found is not None and self.registry in (None, found)
+
+
+def _find_registry(container: Container) -> EcrRegistry | None:
+    """The private ECR registry of the container's image; ``None`` if it is from elsewhere."""
+    return parse_ecr_host(container.image.partition("/")[0])
 
 
 def usual_raft_keys(dialect: str) -> dict[str, Any]:

@@ -30,7 +30,7 @@ from quorumshift.config.keys import (
 from quorumshift.config.sample_requests import REQUEST, check_read, check_write
 from quorumshift.config.tags import check_tags
 from quorumshift.config.task_policies import parse_statements
-from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT, Capacity
+from quorumshift.domain.ecs.services import ON_DEMAND, SPOT, Capacity
 from quorumshift.domain.environments import is_protected
 from quorumshift.domain.handover.steps import DEPARTURE_SECONDS
 

@@ -35,11 +35,10 @@ def read_log_groups(aws: Aws) -> Mapping[str, QueryResult[Description]]:
     """Read the log groups in this region that the containers need and don't create themselves."""
     definition = aws[read_definition].value
     names = []
-    for container in definition.described.get("containerDefinitions", ()) if definition else ():
-        logging = container.get("logConfiguration", {})
-        options = logging.get("options", {})
+    for container in definition.containers if definition else ():
+        options = container.log_options
         if (
-            logging.get("logDriver") == "awslogs"
+            container.log_driver == "awslogs"
             and options.get("awslogs-region", aws.region) == aws.region
             and options.get("awslogs-create-group") != "true"
             and "awslogs-group" in options

@@ -32,8 +32,8 @@ from quorumshift.doctor.checks import (
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, look_up, query, query_each, read_identity
 from quorumshift.doctor.resource_types import ALARM, FUNCTION, STATE_MACHINE, describe_resource
-from quorumshift.doctor.service import Placement
 from quorumshift.domain.deleted_resources import RECREATE
+from quorumshift.domain.ecs.services import Placement
 
 _INVOCABLE_STATES = ("Active", "Inactive")
 """States in which a function can be called. Inactive means that nobody has called it for weeks (AWS

@@ -23,7 +23,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from quorumshift import registry
-from quorumshift.adapters.aws.ecs.architecture import read_architecture
 from quorumshift.config.folders import find_build_root
 from quorumshift.config.keys import ARM64, X86_64
 from quorumshift.doctor.checks import (
@@ -37,8 +36,9 @@ from quorumshift.doctor.checks import (
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.doctor.resource_types import PROJECT, describe_resource
-from quorumshift.doctor.service import Definition, read_definition, read_service
-from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
+from quorumshift.doctor.service import read_definition, read_service
+from quorumshift.domain.ecs.services import ON_DEMAND, SPOT
+from quorumshift.domain.ecs.task_definitions import Definition
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest
 from quorumshift.domain.request.images import (
     digest_of,
@@ -121,7 +121,7 @@ def read_live_image(aws: Aws) -> str | None:
 def _get_live_image(expected: Expected, definition: Definition | None) -> str:
     """Return the image of the container that deployments update, or an empty string if that
     container isn't found."""
-    container = definition.find_deployed_container(expected) if definition else None
+    container = definition.find_container(*expected.containers) if definition else None
     return container.image if container else ""
 
 
@@ -405,7 +405,7 @@ def check_architecture(
     if definition is None:
         checks.skip(because("the current task definition is missing or unreadable"), name)
         return
-    task_arch = read_architecture(definition.described)
+    task_arch = definition.architecture
     if not task_arch and _runs_on_fargate(facts):
         task_arch = X86_64  # Fargate's default
     configured_arch = expected.service.architecture
@@ -439,4 +439,4 @@ def _runs_on_fargate(facts: Facts) -> bool:
     if service is None:
         return False
     providers = {*service.providers, *(service.primary.providers if service.primary else ())}
-    return service.described.get("launchType") == "FARGATE" or bool(providers & {ON_DEMAND, SPOT})
+    return service.launch_type == "FARGATE" or bool(providers & {ON_DEMAND, SPOT})

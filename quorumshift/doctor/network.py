@@ -38,7 +38,7 @@ from quorumshift.doctor.fix_snippets import (
     combine_fixes,
 )
 from quorumshift.doctor.queries import Facts, read_identity
-from quorumshift.doctor.service import Placement, get_task_placement, read_instances
+from quorumshift.doctor.service import get_task_placement, read_instances
 from quorumshift.doctor.traffic import read_balancer
 from quorumshift.doctor.vpc import (
     Endpoint,
@@ -52,6 +52,7 @@ from quorumshift.doctor.vpc import (
     read_surroundings,
     read_vpc,
 )
+from quorumshift.domain.ecs.services import Placement
 from quorumshift.function_specs import build_configured_specs
 
 LEAST_ZONES = 3

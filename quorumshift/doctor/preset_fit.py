@@ -8,10 +8,11 @@ caught up, and whether the cluster can do without it.
 """
 
 import re
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from typing import NamedTuple, Protocol
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from quorumshift.config.keys import TLS_OFF
+from quorumshift.domain.ecs.task_definitions import Container
 
 _SENTINEL_SERVERS = ("redis", "valkey")
 _CLUSTER_MODE_PATTERN = re.compile(
@@ -22,23 +23,6 @@ _KEYCLOAK_OPTION = re.compile(r"--((?:https?|metrics)-[\w-]+)[= ]['\"]?([^\s'\"]
 _MIN_KAFKA_STABILISATION_SECONDS = 120
 """Two failed health checks, each with an interval and a timeout of 30 seconds."""
 _MANUAL_PAGE = "docs/servers/any-server.md"
-
-
-class Container(Protocol):
-    """The parts of a container definition that configure a server."""
-
-    @property
-    def name(self) -> str: ...
-    @property
-    def image(self) -> str: ...
-    @property
-    def command(self) -> str: ...
-    @property
-    def ports(self) -> Collection[int]: ...
-    @property
-    def environment(self) -> Mapping[str, str]: ...
-    @property
-    def secrets(self) -> Mapping[str, str]: ...
 
 
 class PresetSettings(NamedTuple):

@@ -12,7 +12,8 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import aws_error_code, paginate
+from quorumshift.adapters.aws.client import EcsClient, aws_error_code, paginate
+from quorumshift.adapters.aws.ecs.reader import find_service
 
 ALARM = "AWS::CloudWatch::Alarm"
 APPLICATION = "AWS::CodeDeploy::Application"
@@ -93,12 +94,12 @@ def _get_from_list(operation: str, parameter: str, key: str) -> Reader:
     return read
 
 
-def _read_service(ecs: Any, arn: str) -> Description | None:
+def _read_service(ecs: EcsClient, arn: str) -> Description | None:
     *_, cluster, name = arn.split("/")  # the ARN ends in service/CLUSTER/NAME
     if ":" in cluster:  # ECS's older ARNs lack the cluster, so the service can't be looked up
         return {}
-    services = ecs.describe_services(cluster=cluster, services=[name])["services"]
-    return next((service for service in services if service["status"] == "ACTIVE"), None)
+    service = find_service(ecs, cluster, name)
+    return dict(service.described) if service else None
 
 
 def _read_deployment_group(codedeploy: Any, path: str) -> Description:

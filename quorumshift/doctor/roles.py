@@ -38,9 +38,10 @@ from quorumshift.doctor.deployment import DeploymentSetup, read_functions, read_
 from quorumshift.doctor.expected import EngineNeeds, Expected
 from quorumshift.doctor.queries import Aws, Facts, Identity, look_up, query_each, read_identity
 from quorumshift.doctor.resource_types import ROLE, describe_resource
-from quorumshift.doctor.service import Definition, read_definition
+from quorumshift.doctor.service import read_definition
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.deleted_resources import RECREATE, RECREATE_ROLE
+from quorumshift.domain.ecs.task_definitions import Definition
 from quorumshift.domain.request.images import parse_ecr_host, repository_of
 
 _ECS_TASKS_PRINCIPAL = "ecs-tasks.amazonaws.com"

@@ -16,13 +16,12 @@ stack doesn't exist yet. ``checks.require_value`` returns a result's value, or e
 (a SKIP if the result is unknown or there is a reason to skip) and returns ``None``.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
-from typing import Any
+from collections.abc import Mapping
+from dataclasses import dataclass
 
-from quorumshift.adapters.aws.ecs import service as active_service
 from quorumshift.adapters.aws.ecs.instances import EcsInstances
-from quorumshift.adapters.aws.ecs.service import capacity_of, on_demand_base, record_of_replacement
+from quorumshift.adapters.aws.ecs.reader import describe_definition, find_service
+from quorumshift.adapters.aws.ecs.service import record_of_replacement
 from quorumshift.config.service import looks_secret
 from quorumshift.doctor.checks import (
     Checklist,
@@ -35,17 +34,14 @@ from quorumshift.doctor.checks import (
 )
 from quorumshift.doctor.expected import SECOND_SERVICE, Expected
 from quorumshift.doctor.queries import Aws, Facts, query
-from quorumshift.domain.arns import arn_suffix
+from quorumshift.domain.ecs.services import Placement, Service
+from quorumshift.domain.ecs.task_definitions import Container, Definition
 from quorumshift.domain.handover.steps import DEPARTURE_SECONDS
 from quorumshift.domain.request.images import list_missing_variables
 from quorumshift.domain.text import format_count
 from quorumshift.domain.version_numbers import parse_version
 
 SERVICE_NOT_FOUND_CODES = ("ClusterNotFoundException", "ServiceNotFoundException")
-_STEADY = "STEADY_STATE"
-_DEFAULT_CONTROLLER = "ECS"
-"""The controller of a service that does not name one (Amazon ECS API Reference,
-DeploymentController)."""
 _MIN_JSON_SECRET_PLATFORM = (1, 4)
 """The first platform version of Fargate that can read one key of a JSON secret (Amazon ECS
 Developer Guide, "Pass Secrets Manager secrets through Amazon ECS environment variables")."""
@@ -66,137 +62,11 @@ _DEFINITION_CHECKS = ("container", *_CONTAINER_CHECKS)
 
 
 @dataclass(frozen=True, slots=True)
-class Placement:
-    """The ids of the subnets and security groups of tasks, functions or a load balancer."""
-
-    subnets: tuple[str, ...] = ()
-    groups: tuple[str, ...] = ()
-    public_ip: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class TaskSet:
-    """A task set of the service, or what the ECS controller calls a deployment.
-
-    ``status``: PRIMARY, ACTIVE or DRAINING.
-    ``definition``: the ARN of its task definition.
-    ``platform``: its Fargate platform version. An empty string means LATEST.
-    ``providers``: capacity provider → weight.
-    ``on_demand_base``: how many tasks run on demand before the weights count.
-    ``target_ports``: the container's port in each target group that its tasks are in.
-    """
-
-    id: str
-    status: str
-    steady: bool
-    definition: str
-    platform: str
-    running: int
-    wanted: int
-    providers: Mapping[str, int]
-    placement: Placement
-    on_demand_base: int = 0
-    target_ports: tuple[int, ...] = ()
-
-
-@dataclass(frozen=True, slots=True)
-class ServiceFacts:
-    """The ECS service.
-
-    ``providers``: the weight of each capacity provider.
-    ``rebalancing``: Availability Zone rebalancing (ENABLED or DISABLED), if ECS reports it.
-    ``desired_later``: the desired count that a running `quorumshift replace` will put back, or
-    ``None`` if no replacement is running.
-    ``short_arn``: the service has the old ARN format, which omits the cluster.
-    ``described``: the raw service from DescribeServices.
-    """
-
-    status: str
-    controller: str
-    desired: int
-    running: int
-    providers: Mapping[str, int]
-    sets: tuple[TaskSet, ...]
-    rebalancing: str = ""
-    desired_later: int | None = None
-    short_arn: bool = False
-    described: Mapping[str, Any] = field(default_factory=dict, repr=False, compare=False)
-
-    @property
-    def primary(self) -> TaskSet | None:
-        """The PRIMARY task set or deployment, if there is one."""
-        return next((task_set for task_set in self.sets if task_set.status == "PRIMARY"), None)
-
-
-@dataclass(frozen=True, slots=True)
 class ClusterFacts:
     """The ECS cluster, with the capacity providers that its services may use."""
 
     status: str
     providers: frozenset[str]
-
-
-@dataclass(frozen=True, slots=True)
-class Container:
-    """A container in a task definition. Its variables' values must never be printed.
-
-    ``stop_timeout``: in seconds, or ``None`` for the default of 30.
-    ``secrets``: each secret variable's ``valueFrom``.
-    ``optional``: the container isn't essential, so the task continues if it exits or is unhealthy.
-    """
-
-    name: str
-    image: str
-    ports: frozenset[int]
-    stop_timeout: int | None
-    environment: Mapping[str, str] = field(repr=False)
-    secrets: Mapping[str, str]
-    optional: bool = False
-    health_command: str = field(default="", repr=False)
-    command: str = field(default="", repr=False)
-
-
-@dataclass(frozen=True, slots=True)
-class Definition:
-    """A revision of the task definition. Each role is an ARN, or empty. ``described``: as
-    DescribeTaskDefinition returns it."""
-
-    arn: str
-    containers: tuple[Container, ...]
-    network_mode: str
-    task_role: str
-    execution_role: str
-    described: Mapping[str, Any] = field(default_factory=dict, repr=False, compare=False)
-
-    @property
-    def short_name(self) -> str:
-        """The task definition's short name, ``family:revision``."""
-        return arn_suffix(self.arn)
-
-    def find_deployed_container(self, expected: Expected) -> Container | None:
-        """Find the container whose image deployments replace, trying each configured name in
-        order."""
-        matches = (
-            container
-            for name in expected.containers
-            for container in self.containers
-            if container.name == name
-        )
-        return next(matches, None)
-
-    def find_server_container(self, ports: Iterable[int], fallback_name: str) -> Container | None:
-        """Find the container that maps one of the server's ports, trying them in order. Fall back
-        to the container called ``fallback_name``."""
-        by_port = (
-            container for port in ports for container in self.containers if port in container.ports
-        )
-        return next(
-            by_port,
-            next(
-                (container for container in self.containers if container.name == fallback_name),
-                None,
-            ),
-        )
 
 
 @query("ecs:DescribeClusters", absent=SERVICE_NOT_FOUND_CODES)
@@ -209,12 +79,9 @@ def read_cluster(aws: Aws) -> ClusterFacts | None:
 
 
 @query("ecs:DescribeServices", absent=SERVICE_NOT_FOUND_CODES, per_service=True)
-def read_service(aws: Aws) -> ServiceFacts | None:
+def read_service(aws: Aws) -> Service | None:
     """Read the service and its task sets, if it is active."""
-    cluster = aws.expected.names.cluster
-    name = aws.expected.ecs_service
-    service = active_service.find(aws("ecs"), cluster, name, include=["TAGS"])
-    return _parse_service(service) if service else None
+    return find_service(aws("ecs"), aws.expected.names.cluster, aws.expected.ecs_service, tags=True)
 
 
 @query(
@@ -249,115 +116,12 @@ def get_task_placement(facts: Facts) -> Placement | None:
 
 @query("ecs:DescribeTaskDefinition", absent=["ClientException"], per_service=True)
 def read_definition(aws: Aws) -> Definition | None:
-    """Read the primary task set's task definition, or ``None`` if it isn't active. ECS still
-    describes a revision that was deregistered, or deleted while tasks run it."""
+    """Read the primary task set's task definition, or ``None`` if it isn't active."""
     service = aws[read_service].unwrap()
     if service is None or service.primary is None:
         raise Unknown(because("the service has no primary task set or deployment"))
-    response = aws("ecs").describe_task_definition(taskDefinition=service.primary.definition)
-    definition = response["taskDefinition"]
-    return _parse_definition(definition) if definition.get("status", "ACTIVE") == "ACTIVE" else None
-
-
-def _parse_service(service: Mapping[str, Any]) -> ServiceFacts:
-    # While `quorumshift replace` runs, the service's tags record the desired count to put back.
-    replacement = record_of_replacement(service)
-    return ServiceFacts(
-        status=str(service["status"]),
-        controller=str(
-            (service.get("deploymentController") or {}).get("type") or _DEFAULT_CONTROLLER
-        ),
-        desired=int(service["desiredCount"]),
-        running=int(service["runningCount"]),
-        providers=_parse_providers(service),
-        sets=tuple(
-            _parse_task_set(task_set, service.get("loadBalancers") or ())
-            for task_set in service.get("taskSets") or service.get("deployments") or ()
-        ),
-        rebalancing=str(service.get("availabilityZoneRebalancing") or ""),
-        short_arn=str(service.get("serviceArn")).count("/") == 1,
-        desired_later=replacement.tasks if replacement else None,
-        described=service,
-    )
-
-
-def _parse_task_set(
-    task_set: Mapping[str, Any], service_balancers: Sequence[Mapping[str, Any]]
-) -> TaskSet:
-    """Parse a task set or a deployment. If it lists no load balancers, use the service's."""
-    vpc = (task_set.get("networkConfiguration") or {}).get("awsvpcConfiguration") or {}
-    return TaskSet(
-        id=str(task_set["id"]),
-        status=str(task_set["status"]),
-        # Only task sets have a stabilityStatus. A deployment is steady if no task is pending.
-        steady=task_set.get("stabilityStatus", _STEADY) == _STEADY
-        and not task_set.get("pendingCount"),
-        definition=str(task_set["taskDefinition"]),
-        platform=str(task_set.get("platformVersion") or ""),
-        running=int(task_set.get("runningCount") or 0),
-        wanted=int(task_set.get("computedDesiredCount") or task_set.get("desiredCount") or 0),
-        providers=_parse_providers(task_set),
-        placement=Placement(
-            subnets=tuple(vpc.get("subnets") or ()),
-            groups=tuple(vpc.get("securityGroups") or ()),
-            public_ip=vpc.get("assignPublicIp") == "ENABLED",
-        ),
-        on_demand_base=on_demand_base(capacity_of(task_set)),
-        target_ports=tuple(
-            int(balancer.get("containerPort") or 0)
-            for balancer in task_set.get("loadBalancers") or service_balancers
-        ),
-    )
-
-
-def _parse_providers(description: Mapping[str, Any]) -> dict[str, int]:
-    """Return the weight of each capacity provider of a service or task set. The FARGATE launch type
-    counts as the provider of that name."""
-    strategy = capacity_of(description)
-    if not strategy and description.get("launchType") == "FARGATE":
-        return {"FARGATE": 1}
-    return {entry.provider: entry.weight for entry in strategy}
-
-
-def _parse_definition(definition: Mapping[str, Any]) -> Definition:
-    return Definition(
-        arn=str(definition["taskDefinitionArn"]),
-        containers=tuple(
-            _parse_container(container) for container in definition["containerDefinitions"]
-        ),
-        network_mode=str(definition.get("networkMode") or "bridge"),
-        task_role=str(definition.get("taskRoleArn") or ""),
-        execution_role=str(definition.get("executionRoleArn") or ""),
-        described=definition,
-    )
-
-
-def _parse_container(container: Mapping[str, Any]) -> Container:
-    timeout = container.get("stopTimeout")
-    return Container(
-        name=str(container["name"]),
-        image=str(container["image"]),
-        ports=parse_mapped_ports(container),
-        stop_timeout=None if timeout is None else int(timeout),
-        environment={
-            variable["name"]: variable.get("value", "")
-            for variable in container.get("environment") or ()
-        },
-        secrets={secret["name"]: secret["valueFrom"] for secret in container.get("secrets") or ()},
-        optional=container.get("essential") is False,
-        command=" ".join((*(container.get("entryPoint") or ()), *(container.get("command") or ()))),
-        health_command=" ".join((container.get("healthCheck") or {}).get("command") or ()),
-    )
-
-
-def parse_mapped_ports(container: Mapping[str, Any]) -> frozenset[int]:
-    """Return every port that a container definition maps, with ranges expanded."""
-    ports: set[int] = set()
-    for mapping in container.get("portMappings") or ():
-        port_or_range = str(mapping.get("containerPort") or mapping.get("containerPortRange") or 0)
-        first, _, last = port_or_range.partition("-")
-        ports.update(range(int(first), int(last or first) + 1))
-    return frozenset(ports - {0})
+    definition = describe_definition(aws("ecs"), service.primary.definition)
+    return definition if definition.is_active else None
 
 
 @check("service")
@@ -395,7 +159,7 @@ def check_service(
         checks.skip(because(f"ECS service {name} is missing or unreadable"), *_SERVICE_CHECKS)
     else:
         checks.ok("service", f"{name} is {service.status}")
-        if service.short_arn:
+        if service.arn.count("/") == 1:
             checks.fail(
                 "ARN of the service",
                 "the service uses the short ARN format, which omits the cluster name",
@@ -406,7 +170,7 @@ def check_service(
 
 
 def _check_service_settings(
-    checks: Checklist, expected: Expected, service: ServiceFacts, cluster: ClusterFacts | None
+    checks: Checklist, expected: Expected, service: Service, cluster: ClusterFacts | None
 ) -> None:
     """Check the service's deployment controller, desired count, stability, capacity providers and
     platform version.
@@ -447,10 +211,11 @@ def _check_service_settings(
     )
 
 
-def _check_desired_count(checks: Checklist, expected: Expected, service: ServiceFacts) -> None:
+def _check_desired_count(checks: Checklist, expected: Expected, service: Service) -> None:
     """Check that there are at least three tasks, and an odd number of either tasks or voters.
     During a node replacement, check the count that the service will return to."""
-    later_count = service.desired_later
+    replacement = record_of_replacement(service.described)
+    later_count = replacement.tasks if replacement else None
     tasks = service.desired if later_count is None else later_count
     voters = expected.raft.policy.wanted_voters(tasks) or tasks  # None means that all vote
     checks.require(
@@ -465,7 +230,7 @@ def _check_desired_count(checks: Checklist, expected: Expected, service: Service
     )
 
 
-def _check_steady_state(checks: Checklist, service: ServiceFacts) -> None:
+def _check_steady_state(checks: Checklist, service: Service) -> None:
     """Check that the primary task set is stable and runs all of its tasks."""
     primary = service.primary
     if primary is None:
@@ -477,9 +242,9 @@ def _check_steady_state(checks: Checklist, service: ServiceFacts) -> None:
         )
         return
     checks.require(
-        primary.steady and primary.running >= primary.wanted,
+        primary.steady and primary.running >= primary.desired,
         "steady",
-        f"{primary.running} of {primary.wanted} tasks running, "
+        f"{primary.running} of {primary.desired} tasks running, "
         f"{'STEADY_STATE' if primary.steady else 'STABILIZING'}",
         "wait for the service to stabilize. If tasks keep stopping, check the events in `aws ecs "
         "describe-services` and stoppedReason in `aws ecs describe-tasks`",
@@ -487,7 +252,7 @@ def _check_steady_state(checks: Checklist, service: ServiceFacts) -> None:
 
 
 def _check_capacity_providers(
-    checks: Checklist, expected: Expected, service: ServiceFacts, cluster: ClusterFacts | None
+    checks: Checklist, expected: Expected, service: Service, cluster: ClusterFacts | None
 ) -> None:
     """Check that the service's capacity providers are associated with the cluster and, unless the
     service is adopted, match the configuration."""
@@ -573,7 +338,7 @@ def _check_task_definition(checks: Checklist, expected: Expected, facts: Facts) 
         "or register and deploy a matching revision",
     )
     expected_name = expected.service.container
-    container = definition.find_deployed_container(expected)
+    container = definition.find_container(*expected.containers)
     container_names = join_sorted(candidate.name for candidate in definition.containers)
     checks.require(
         container is not None,
@@ -608,9 +373,7 @@ def _check_containers(
     container.
     """
     _check_port_mappings(checks, expected, facts, definition)
-    server_container = (
-        definition.find_server_container(expected.raft_ports, container.name) or container
-    )
+    server_container = definition.find_container(ports=expected.raft_ports) or container
     container_note = "" if server_container is container else f" for {server_container.name}"
     _check_stop_timeout(checks, expected, server_container, container_note)
     if server_container.optional:
@@ -636,7 +399,7 @@ def _check_port_mappings(
     balancer's port needs a mapping, so an adopted service may omit the others.
     """
     service = expected.service
-    primary = facts[read_service].required.primary
+    targets = facts[read_service].required.serving_targets
     mapped = {port for container in definition.containers for port in container.ports}
     health_port, _ = service.health
     traffic_ports = () if expected.in_place else (service.port, health_port)
@@ -646,7 +409,7 @@ def _check_port_mappings(
     finding = f"the task definition maps {join_numbers(listed_ports) or 'no ports'}"
     if unmapped:
         finding += f" (missing {join_numbers(unmapped)})"
-    target_ports = primary.target_ports if primary and expected.is_blue_green else ()
+    target_ports = [target.port for target in targets] if expected.is_blue_green else []
     if len(target_ports) > 1:
         checks.fail(
             "ports",

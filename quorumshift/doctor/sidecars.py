@@ -13,7 +13,7 @@ from typing import Any
 
 from quorumshift.config.raft import Raft
 from quorumshift.config.service import looks_secret
-from quorumshift.doctor.service import Container, Definition
+from quorumshift.domain.ecs.task_definitions import Container, Definition
 
 PLACEHOLDER_COMMAND = "YOUR_COMMAND"
 """Stands in for a script that a recipe lacks. The health check fails until the operator replaces
@@ -63,12 +63,6 @@ class Sidecars:
         ``question``. The sidecar reuses the server's image, and the variables that the scripts
         need."""
         recipe = self.recipe
-        task = self.definition.described
-        server_definition = next(
-            container
-            for container in task["containerDefinitions"]
-            if container["name"] == self.server.name
-        )
         environment = self._select_variables(self.server.environment)
         secrets = self._select_variables(self.server.secrets)
         optional_keys: dict[str, Any] = {
@@ -79,10 +73,10 @@ class Sidecars:
             ],
             "secrets": [{"name": key, "valueFrom": arn} for key, arn in secrets.items()],
             "links": sorted({*self._hosts.values()} - {"localhost"}),
-            "memoryReservation": 0 if task.get("memory") else recipe.megabytes,
-            **{key: server_definition.get(key) for key in _INHERITED_KEYS},
+            "memoryReservation": 0 if self.definition.described.get("memory") else recipe.megabytes,
+            **{key: self.server.described.get(key) for key in _INHERITED_KEYS},
         }
-        if (optional_keys["logConfiguration"] or {}).get("logDriver") != "awslogs":
+        if self.server.log_driver != "awslogs":
             # The options of other drivers may hold an API key.
             del optional_keys["logConfiguration"]
         check = self._render_script(recipe.check, question, name)
@@ -126,10 +120,7 @@ class Sidecars:
         bridge mode, a task's containers don't share an address, so these are container names."""
         if self.definition.network_mode in ("awsvpc", "host"):
             return {"host": "localhost", "peer_host": "localhost"}
-        peer = (
-            self.definition.find_server_container([self.raft.peer_port], fallback_name="")
-            or self.server
-        )
+        peer = self.definition.find_container(ports=[self.raft.peer_port]) or self.server
         return {"host": self.server.name, "peer_host": peer.name}
 
     def _render_script(self, template: str, question: str, name: str) -> str:

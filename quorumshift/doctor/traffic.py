@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass, replace
 from typing import Any
 
-from quorumshift.adapters.aws.client import paginate
-from quorumshift.adapters.aws.listeners import (
-    catches_all,
+from quorumshift.adapters.aws.load_balancer import (
+    Balancer,
+    Listener,
+    TargetGroup,
+    describe_balancers,
+    describe_listeners,
+    describe_rules,
+    describe_target_groups,
+    describe_target_health,
     group_name,
-    parse_weights,
     select_rules,
-    used_groups,
 )
 from quorumshift.config.load_balancer import GRPC_HEALTH_METHOD, accepts_any_2xx, accepts_only_2xx
 from quorumshift.doctor.checks import (
@@ -28,8 +32,9 @@ from quorumshift.doctor.deployment import DeploymentSetup, read_active, read_set
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query, read_identity
 from quorumshift.doctor.resource_types import LISTENER
-from quorumshift.doctor.service import Placement, ServiceFacts, read_service
+from quorumshift.doctor.service import read_service
 from quorumshift.domain.deployment.existing_service import LEFT_BEHIND, SHARED_LISTENER
+from quorumshift.domain.ecs.services import Service
 
 _NO_BALANCER = ("LoadBalancerNotFound", "LoadBalancerNotFoundException")
 _NO_GROUP = ("TargetGroupNotFound", "TargetGroupNotFoundException")
@@ -41,61 +46,16 @@ _CORRECT = f"correct [adopt], or {REDEPLOY}"
 _PRODUCTION, _TEST = "production listener", "test listener"
 
 
-@dataclass(frozen=True, slots=True)
-class Balancer:
-    """The load balancer. ``kind``: ``application`` or ``network``."""
-
-    arn: str
-    state: str
-    kind: str
-    scheme: str
-    vpc: str
-    placement: Placement
-
-
-@dataclass(frozen=True, slots=True)
-class Listener:
-    """A listener of the load balancer.
-
-    ``weights``: ARN of a target group → weight, in the action that deployments change.
-    ``sticky``: that action keeps a client with one target group.
-    ``ruled``: the ARNs of the target groups that its other rules forward to.
-    ``rule``: the ARN of the rule that deployments change; empty for the default action.
-    """
-
-    arn: str
-    port: int
-    weights: Mapping[str, int]
-    sticky: bool
-    protocol: str = "HTTPS"
-    ruled: frozenset[str] = frozenset()
-    rule: str = ""
-
-
-@dataclass(frozen=True, slots=True)
-class TargetGroup:
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TargetGroupFacts(TargetGroup):
     """One of the two target groups.
 
-    ``kind``: the type of its targets.
-    ``health_port``: a port, or ``traffic-port``.
     ``delay``: the deregistration delay in seconds.
     ``targets``: address → state of its health, with the reason if it is not healthy.
-    ``protocol``: what it speaks to its targets: ``HTTP1``, ``HTTP2`` or ``GRPC``.
-    ``health_codes``: the statuses that pass the health check.
-    ``health_secured``: the health check speaks HTTPS.
     """
 
-    arn: str
-    name: str
-    kind: str
-    port: int
-    health_port: str
-    health_path: str
     delay: int
     targets: Mapping[str, str]
-    protocol: str = "HTTP1"
-    health_codes: str = ""
-    health_secured: bool = False
 
     @property
     def healthy(self) -> int:
@@ -110,8 +70,7 @@ def read_balancer(aws: Aws) -> Balancer | None:
         return None
     arn = aws.expected.adopt.load_balancer
     which = {"LoadBalancerArns": [arn]} if arn else {"Names": [aws.expected.names.balancer]}
-    found = aws("elbv2").describe_load_balancers(**which)["LoadBalancers"]
-    return _parse_balancer(found[0]) if found else None
+    return next(iter(describe_balancers(aws("elbv2"), **which)), None)
 
 
 @query(
@@ -125,9 +84,7 @@ def read_listeners(aws: Aws) -> tuple[Listener, ...]:
     if balancer is None:
         raise Unknown(because("the load balancer was not found"))
     elbv2, rules = aws("elbv2"), setup.rules if setup else frozenset()
-    found = paginate(
-        elbv2.describe_listeners, "Listeners", "NextMarker", "Marker", LoadBalancerArn=balancer.arn
-    )
+    found = describe_listeners(elbv2, LoadBalancerArn=balancer.arn)
     ours = _our_groups(expected) if expected.engine.shifts_by_rule(expected) else frozenset()
     return tuple(_read_listener(elbv2, one, ours, rules) for one in found)
 
@@ -138,7 +95,7 @@ def read_listeners(aws: Aws) -> tuple[Listener, ...]:
     "elasticloadbalancing:DescribeTargetHealth",
     absent=_NO_GROUP,
 )
-def read_targets(aws: Aws) -> tuple[TargetGroup, ...]:
+def read_targets(aws: Aws) -> tuple[TargetGroupFacts, ...]:
     """Read both target groups. They are absent if one of them does not exist."""
     adopt, names, elbv2 = aws.expected.adopt, aws.expected.names, aws("elbv2")
     which = (
@@ -146,22 +103,7 @@ def read_targets(aws: Aws) -> tuple[TargetGroup, ...]:
         if adopt.blue_target_group
         else {"Names": [names.blue, names.green]}
     )
-    found = elbv2.describe_target_groups(**which)["TargetGroups"]
-    return tuple(_read_group(elbv2, one) for one in found)
-
-
-def _parse_balancer(found: Mapping[str, Any]) -> Balancer:
-    return Balancer(
-        arn=str(found["LoadBalancerArn"]),
-        state=str((found.get("State") or {}).get("Code") or "unknown"),
-        kind=str(found["Type"]),
-        scheme=str(found["Scheme"]),
-        vpc=str(found["VpcId"]),
-        placement=Placement(
-            subnets=tuple(one["SubnetId"] for one in found.get("AvailabilityZones") or ()),
-            groups=tuple(found.get("SecurityGroups") or ()),
-        ),
-    )
+    return tuple(_read_group(elbv2, one) for one in describe_target_groups(elbv2, **which))
 
 
 def _our_groups(expected: Expected) -> frozenset[str]:
@@ -172,68 +114,49 @@ def _our_groups(expected: Expected) -> frozenset[str]:
 
 
 def _read_listener(
-    elbv2: Any, found: Mapping[str, Any], by_rule: frozenset[str], named: frozenset[str]
+    elbv2: Any, found: Listener, by_rule: frozenset[str], named: frozenset[str]
 ) -> Listener:
     """Read a listener's rules, and find the action that deployments change: that of a rule in
     ``named``, or else of the first rule that forwards to a target group in ``by_rule``, or else the
     default action."""
-    arn, actions = str(found["ListenerArn"]), found.get("DefaultActions") or ()
-    rules = [*paginate(elbv2.describe_rules, "Rules", "NextMarker", "Marker", ListenerArn=arn)]
-    others = [rule for rule in rules if not rule.get("IsDefault")]
+    rules = describe_rules(elbv2, ListenerArn=found.arn)
     moved = next(
-        (rule for rule in rules if rule.get("RuleArn") in named),
-        next(iter(select_rules(rules, by_rule)), None),
+        (rule for rule in rules if rule.arn in named),
+        next(iter(select_rules(rules, by_rule)), found.route),
     )
-    rule_arn = ""
-    if moved is not None and moved in others:
-        rule_arn = str(moved.get("RuleArn") or "")
-        others.remove(moved)
-        if not any(map(catches_all, rules)):
-            others.append({"Actions": actions})
-        actions = moved.get("Actions") or ()
-    forwards = (action.get("ForwardConfig") or {} for action in actions)
-    return Listener(
-        arn=arn,
-        port=int(found["Port"]),
-        weights=parse_weights(actions),
-        sticky=any(map(_keeps_clients, forwards)),
-        protocol=str(found.get("Protocol") or ""),
-        ruled=frozenset(group for rule in others for group in used_groups(rule)),
-        rule=rule_arn,
-    )
+    return replace(found, rules=rules, route=found.route if moved.is_default else moved)
 
 
-def _keeps_clients(forward: Mapping[str, Any]) -> bool:
+def _find_other_groups(listener: Listener) -> set[str]:
+    """Return the ARNs of the target groups that get requests through the rules that deployments
+    don't change."""
+    route = listener.route
+    return {
+        group
+        for rule in listener.reachable_rules
+        if rule != route and not (rule.is_default and route.is_default)
+        for group in rule.used_groups
+    }
+
+
+def _keeps_clients(action: Mapping[str, Any]) -> bool:
     """Whether clients stick to one group for longer than a moment. AWS requires that moment if the
     target groups themselves are sticky."""
-    config = forward.get("TargetGroupStickinessConfig") or {}
+    config = (action.get("ForwardConfig") or {}).get("TargetGroupStickinessConfig") or {}
     return bool(config.get("Enabled")) and int(config.get("DurationSeconds") or 0) > _MOMENT_SECONDS
 
 
-def _read_group(elbv2: Any, found: Mapping[str, Any]) -> TargetGroup:
-    arn = str(found["TargetGroupArn"])
-    attributes = elbv2.describe_target_group_attributes(TargetGroupArn=arn)["Attributes"]
+def _read_group(elbv2: Any, found: TargetGroup) -> TargetGroupFacts:
+    attributes = elbv2.describe_target_group_attributes(TargetGroupArn=found.arn)["Attributes"]
     known = {one["Key"]: one["Value"] for one in attributes}
-    health = elbv2.describe_target_health(TargetGroupArn=arn)["TargetHealthDescriptions"]
-    return TargetGroup(
-        arn=arn,
-        name=str(found["TargetGroupName"]),
-        kind=str(found["TargetType"]),
-        port=int(found.get("Port") or 0),
-        health_port=str(found.get("HealthCheckPort") or ""),
-        health_path=str(found.get("HealthCheckPath") or ""),
+    return TargetGroupFacts(
+        **asdict(found),
         delay=int(known.get("deregistration_delay.timeout_seconds") or 0),
-        targets={str(one["Target"]["Id"]): _state(one["TargetHealth"]) for one in health},
-        protocol=str(found.get("ProtocolVersion") or "HTTP1").upper(),
-        health_codes=str((found.get("Matcher") or {}).get("HttpCode") or ""),
-        health_secured=found.get("HealthCheckProtocol") == "HTTPS",
+        targets={
+            address: f"{state}: {reason}" if reason else state
+            for address, state, reason in describe_target_health(elbv2, found.arn)
+        },
     )
-
-
-def _state(health: Mapping[str, Any]) -> str:
-    """Format a target's health: ``unhealthy: Target.Timeout``, or the state alone."""
-    state, reason = str(health["State"]), health.get("Reason")
-    return f"{state}: {reason}" if reason else state
 
 
 @check("traffic")
@@ -321,7 +244,7 @@ def _listeners(
     checks: Checklist,
     expected: Expected,
     facts: Facts,
-    groups: Sequence[TargetGroup],
+    groups: Sequence[TargetGroupFacts],
     pending: PendingStacks,
 ) -> None:
     listeners = facts[read_listeners].value
@@ -360,7 +283,7 @@ def _listeners(
 
 
 def _find_serving_group(
-    expected: Expected, listeners: Sequence[Listener], groups: Sequence[TargetGroup]
+    expected: Expected, listeners: Sequence[Listener], groups: Sequence[TargetGroupFacts]
 ) -> str:
     """Return the ARN of the serving target group, or an empty string if that's unclear.
 
@@ -373,7 +296,7 @@ def _find_serving_group(
         if any(not state.startswith("draining") for state in group.targets.values())
     ]
     if len(candidates) > 1 and production:
-        candidates = [arn for arn in candidates if production.weights.get(arn)]
+        candidates = [arn for arn in candidates if production.route.weights.get(arn)]
     return candidates[0] if len(candidates) == 1 else ""
 
 
@@ -385,7 +308,7 @@ def _left_behind(
     if None in moved:  # then a port may be wrong, which has its own FAIL
         return
     for one in listeners:
-        used = {*one.ruled, *(arn for arn, weight in one.weights.items() if weight)}
+        used = one.route.used_groups | _find_other_groups(one)
         if one not in moved and (ours := join_sorted(known[arn] for arn in used & known.keys())):
             seen = f"{one.arn.partition(':listener/')[2] or one.arn} forwards to {ours}"
             checks.fail(f"listener on port {one.port}", seen, LEFT_BEHIND)
@@ -425,7 +348,7 @@ def our_listeners(expected: Expected, listeners: Sequence[Listener]) -> tuple[Li
 
 
 def _idle(
-    found: Listener, groups: Sequence[TargetGroup], service: ServiceFacts | None
+    found: Listener, groups: Sequence[TargetGroupFacts], service: Service | None
 ) -> Sequence[str]:
     """Names of the groups that get requests but have no healthy target, although tasks run and no
     target is new."""
@@ -434,7 +357,7 @@ def _idle(
     return [
         one.name
         for one in groups
-        if found.weights.get(one.arn)
+        if found.route.weights.get(one.arn)
         and not any(state.split(":")[0] in ("healthy", "initial") for state in one.targets.values())
     ]
 
@@ -453,7 +376,7 @@ def _listener(
     """Check that a listener sends all requests to one of the two groups. Only a deployment splits
     them, by weights: of the default action, or of a rule. If ``required_group`` (an ARN) is set,
     the listener must use that group."""
-    used = {arn: weight for arn, weight in found.weights.items() if weight}
+    used = {arn: weight for arn, weight in found.route.weights.items() if weight}
     foreign = used.keys() - known.keys() if known else set()
     shown = ", ".join(
         f"{known.get(arn, arn.rpartition('targetgroup/')[2])} {weight}"
@@ -461,7 +384,7 @@ def _listener(
     )
     seen = f"port {found.port} → {shown or 'nothing'}"
     action = "the listener rule" if by_rule else "the listener's default action"
-    if by_rule and not found.rule:  # the default action may belong to another service
+    if by_rule and found.route.is_default:  # the default action may belong to another service
         action = "the service's listener rule or default action"
     forward = f"set {action} to forward to the live target group with weight 100"
     other, remove = ("a listener rule"), "delete the rule (`aws elbv2 delete-rule`)"
@@ -470,7 +393,7 @@ def _listener(
             "another rule or the default action",
             ("keep only one rule that forwards to these target groups"),
         )
-    ruled = join_sorted(known[arn] for arn in found.ruled & known.keys())
+    ruled = join_sorted(known[arn] for arn in _find_other_groups(found) & known.keys())
     if ruled and not by_rule and not used.keys() & known.keys():
         checks.fail(name, f"{seen}; only non-default rules forward to {ruled}", SHARED_LISTENER)
     elif foreign:
@@ -506,8 +429,8 @@ def _listener(
             f"{forward}. Deployments fail until both listeners use that group. `quorumshift "
             "status` prints the command",
         )
-    elif found.sticky:
-        command = "modify-rule" if found.rule else "modify-listener"
+    elif any(map(_keeps_clients, found.route.actions)):
+        command = "modify-listener" if found.route.is_default else "modify-rule"
         fix = f"set the forward action's stickiness duration to 1 second (`aws elbv2 {command}`)"
         checks.fail(
             name,
@@ -518,7 +441,7 @@ def _listener(
         checks.ok(name, seen)
 
 
-def _groups(checks: Checklist, expected: Expected, groups: Sequence[TargetGroup]) -> None:
+def _groups(checks: Checklist, expected: Expected, groups: Sequence[TargetGroupFacts]) -> None:
     bad = [one for one in groups if one.kind != "ip"]
     checks.require(
         not bad,
@@ -541,7 +464,7 @@ def _groups(checks: Checklist, expected: Expected, groups: Sequence[TargetGroup]
         )
 
 
-def _protocol(checks: Checklist, expected: Expected, groups: Sequence[TargetGroup]) -> None:
+def _protocol(checks: Checklist, expected: Expected, groups: Sequence[TargetGroupFacts]) -> None:
     """Add a FAIL if the hooks' requests would not get through. ``HTTP2`` carries gRPC too."""
     grpc = expected.load_balancer.grpc
     if wrong := [one for one in groups if (one.protocol != "HTTP1") != grpc]:
@@ -557,7 +480,7 @@ def _protocol(checks: Checklist, expected: Expected, groups: Sequence[TargetGrou
 def _health_check(checks: Checklist, expected: Expected, group: TargetGroup) -> None:
     name = f"health check of {group.name}"
     # ECS registers each task with its container's port, whatever the group's own port is.
-    has = str(expected.service.port) if group.health_port == "traffic-port" else group.health_port
+    has = group.health_port or expected.service.port
     seen = f"{group.health_path} on port {has}"
     port, path = expected.service.health
     otherwise = ". Otherwise, correct service.health_path and service.health_port"
@@ -567,9 +490,9 @@ def _health_check(checks: Checklist, expected: Expected, group: TargetGroup) -> 
             return
         port, path, otherwise = expected.service.port, GRPC_HEALTH_METHOD, ""
     elif expected.adopt.blue_target_group and (
-        group.health_secured or not accepts_only_2xx(group.health_codes)
+        group.health_protocol == "HTTPS" or not accepts_only_2xx(group.health_codes)
     ):
-        _foreign_health_check(checks, expected, group, int(has))
+        _foreign_health_check(checks, expected, group, has)
         return
     fix = (
         f"ECS stops tasks that fail the health check. Only if every running task responds to "
@@ -581,7 +504,7 @@ def _health_check(checks: Checklist, expected: Expected, group: TargetGroup) -> 
             "stacks, which test the new check on the running tasks first. If the target group was "
             "changed manually, make the file match it or undo that change"
         )
-    checks.require((group.health_path, has) == (path, str(port)), name, seen, fix)
+    checks.require((group.health_path, has) == (path, port), name, seen, fix)
 
 
 def _foreign_health_check(
@@ -590,7 +513,7 @@ def _foreign_health_check(
     """Compare an adopted health check with the hooks' request: ``service.health_path`` by HTTP,
     expecting 200 to 299. If the check is of another kind, the two may differ."""
     ours = expected.service.health
-    if group.health_secured:
+    if group.health_protocol == "HTTPS":
         how, fits = ("over HTTPS"), ours[0] != port
     else:
         how = f"expecting {group.health_codes}"
@@ -605,7 +528,7 @@ def _foreign_health_check(
 
 
 def _healthy(
-    checks: Checklist, groups: Sequence[TargetGroup], service: ServiceFacts | None
+    checks: Checklist, groups: Sequence[TargetGroupFacts], service: Service | None
 ) -> None:
     """Check the targets' health. Only one group serves; the other is empty between deployments."""
     name = "healthy targets"

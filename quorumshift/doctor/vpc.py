@@ -20,8 +20,9 @@ from quorumshift.doctor.checks import (
 )
 from quorumshift.doctor.deployment import read_functions
 from quorumshift.doctor.queries import Aws, query
-from quorumshift.doctor.service import Placement, read_instances, read_service
+from quorumshift.doctor.service import read_instances, read_service
 from quorumshift.doctor.traffic import read_balancer
+from quorumshift.domain.ecs.services import Placement
 
 _INTERNET_GATEWAY_PREFIX = "igw-"
 _Clients = Callable[[str], Any]

@@ -8,7 +8,7 @@ from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import quorum
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.appspec import SPOT
+from quorumshift.domain.ecs.services import SPOT
 
 
 class Outage(StrEnum):

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.deployment.serving import SuccessfulDeployment
+from quorumshift.domain.ecs.task_definitions import parse_definition
 from quorumshift.domain.errors import DeploymentRefused, Transient
 from quorumshift.domain.identity import Identity
 from quorumshift.domain.last_execution import LastExecution
@@ -236,17 +237,18 @@ class RollingDeployments:
             definition = serving = None
             if revisions:
                 revision = revisions[service.name]
-                definition = file or self.fleet.definition(revision)
+                definition = file or self.fleet.definition(revision).described
                 if image and service is services[0]:
                     definition = self.definitions(revision).contents(revision, image)
                 serving = self.fleet.definition(
                     previous_revisions.get(service.name, service.baseline_revision)
                 )
+            parsed = parse_definition(definition) if definition else None
             reasons += (
                 f"service {service.name} cannot be deployed one node at a time ({finding.name}: "
                 f"{finding.seen}): {finding.fix}"
                 for finding in check_service_requirements(
-                    self.settings, service.described, definition, serving
+                    self.settings, service.described, parsed, serving
                 )
                 if finding.blocks_deployment
                 and not (finding.name == READY and self._was_good(service.name, definition))

@@ -12,11 +12,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from quorumshift import registry
-from quorumshift.adapters.aws.ecs.instances import host_ports
 from quorumshift.config.keys import STATIC
 from quorumshift.domain.cluster.policy import Finding
 from quorumshift.domain.cluster.storage import Storage
 from quorumshift.domain.deployment.percentages import Percentages, describe_unguarded_deployment
+from quorumshift.domain.ecs.services import Service, parse_service
+from quorumshift.domain.ecs.task_definitions import Container, Definition
 from quorumshift.domain.request.images import list_missing_variables, repository_of
 from quorumshift.guard.model.observation import GuardSettings
 
@@ -67,27 +68,28 @@ def build_guard_settings(
 
 
 def check_service_requirements(
-    settings: Settings, service: Json, definition: Json | None, serving: Json | None = None
+    settings: Settings,
+    service: Json,
+    definition: Definition | None,
+    serving: Definition | None = None,
 ) -> tuple[Finding, ...]:
     """Check a service's desired count, percentages, storage, ports and container.
 
     ``definition`` is the task definition to deploy, if known, and ``serving`` is the one that it
     replaces.
     """
-    if obstacles := tuple(_find_obstacles(service, definition)):
+    if obstacles := tuple(_find_obstacles(parse_service(service), definition)):
         return obstacles
     desired = int(service["desiredCount"])
-    node = _find_node_container(settings, definition or {})
+    node = _find_node_container(settings, definition or Definition())
     if settings.services and desired != 1 and not settings.pooled:
         fix = "set the desired count to 1, because each service in cluster.services runs one node"
         return (Finding("tasks", f"the desired count is {desired}", fix),)
     kind = registry.server_kind(settings.dialect)
-    variables = {
-        variable["name"]: variable.get("value", "") for variable in node.get("environment") or ()
-    }
     # Without the variables that make it wait to be added, a new node may vote on its own.
     votes_by_itself = kind.full_capabilities.automatic_promotion or bool(
-        node and list_missing_variables(kind.environment(settings.raft_waits_with), variables)
+        node.name
+        and list_missing_variables(kind.environment(settings.raft_waits_with), node.environment)
     )
     findings = (
         [_build_percentages(settings, service, votes_by_itself).check_safety()] if desired else []
@@ -96,33 +98,31 @@ def check_service_requirements(
         findings.append(_check_disk(kind, kind.may_lose_disk(settings), definition, node))
         findings += kind.check_task_definition(settings, definition)
         findings += kind.check_static_node(settings, node, find_volumes(settings, definition))
-    if definition and (definition.get("networkMode") or "bridge") != "awsvpc":
+    if definition and definition.network_mode != "awsvpc":
         findings += _check_host_ports(settings, service, definition)
-    if node:
-        serving_node = _find_node_container(settings, serving or {}) or node
+    if node.name:
+        serving_node = _find_node_container(settings, serving or Definition(), default=node)
         findings += kind.check_container(node, serving_node)
         findings += kind.check_upgrade(node, serving_node)
     return tuple(findings)
 
 
-def _find_obstacles(service: Json, definition: Json | None) -> Iterator[Finding]:
+def _find_obstacles(service: Service, definition: Definition | None) -> Iterator[Finding]:
     """Yield what rules out a rolling deployment altogether."""
-    controller = (service.get("deploymentController") or {}).get("type") or "ECS"
-    strategy = (service.get("deploymentConfiguration") or {}).get("strategy") or "ROLLING"
-    if controller != "ECS":
-        yield Finding(CONTROLLER, controller, suggest_controller_fix(controller))
-    elif strategy != "ROLLING":
+    if service.controller != "ECS":
+        yield Finding(CONTROLLER, service.controller, suggest_controller_fix(service.controller))
+    elif service.strategy != "ROLLING":
         fix = (
             'this strategy shifts traffic, so set deployment.engine = "ecs" '
             "(docs/blue-green/adopting.md)"
         )
-        yield Finding("strategy", strategy, fix)
-    if service.get("schedulingStrategy") == "DAEMON":
+        yield Finding("strategy", service.strategy, fix)
+    if service.is_daemon:
         why = "daemon tasks start and stop with their instances, even when protected"
         yield Finding(
             "scheduling", "the service uses DAEMON scheduling", f"{why}; {_SECOND_SERVICE}"
         )
-    if definition and definition.get("networkMode") == "none":
+    if definition and definition.network_mode == "none":
         yield Finding(
             NETWORK_MODE,
             "none",
@@ -130,12 +130,14 @@ def _find_obstacles(service: Json, definition: Json | None) -> Iterator[Finding]
         )
 
 
-def _check_host_ports(settings: Settings, service: Json, definition: Json) -> Iterator[Finding]:
+def _check_host_ports(
+    settings: Settings, service: Json, definition: Definition
+) -> Iterator[Finding]:
     """Yield the problems with reaching and replacing nodes that use host or bridge networking."""
     name = "host ports"
-    ports = host_ports(definition)
+    ports = definition.host_ports
     port = settings.raft_port
-    if definition.get("networkMode") != "host" and port not in ports:
+    if definition.network_mode != "host" and port not in ports:
         yield Finding(
             name, f"no container maps port {port}", "add the port mapping, or fix raft.port"
         )
@@ -175,23 +177,14 @@ def suggest_controller_fix(controller: str) -> str:
     return f"rolling deployments require the ECS deployment controller; {advice}"
 
 
-def _find_node_container(settings: Settings, definition: Json) -> Json:
-    """Return the container that maps a Raft port, or else the configured one, or an empty
-    mapping."""
-    containers = definition.get("containerDefinitions") or ()
-    with_raft_port = (
-        container
-        for port in (settings.raft_peer_port, settings.raft_port)
-        for container in containers
-        if any(
-            mapping.get("containerPort") == port for mapping in container.get("portMappings") or ()
-        )
-    )
+def _find_node_container(
+    settings: Settings, definition: Definition, default: Container | None = None
+) -> Container:
+    """Return the container that maps a Raft port, or else the configured one. Fall back to
+    ``default``, or to an empty container."""
     names = (settings.container, *settings.other_containers)
-    return next(
-        with_raft_port,
-        next((container for container in containers if container["name"] in names), {}),
-    )
+    ports = (settings.raft_peer_port, settings.raft_port)
+    return definition.find_container(*names, ports=ports) or default or Container()
 
 
 def build_percentage_correction(settings: Settings, service: Json) -> dict[str, Any]:
@@ -228,11 +221,11 @@ def _build_percentages(settings: Settings, service: Json, votes_by_itself: bool)
 
 
 def _check_disk(
-    kind: ServerKind, may_lose_disk: bool | None, definition: Json, node: Json
+    kind: ServerKind, may_lose_disk: bool | None, definition: Definition, node: Container
 ) -> Finding:
     """Check that a replaced node keeps its data, or can rejoin without it. ``may_lose_disk`` is
     ``None`` if it's unknown whether the server supports that."""
-    volumes = _find_writable_volumes(definition, node)
+    volumes = _find_writable_volumes(definition.described, node.described)
     if persistent := volumes.get("instance"):
         return Finding(
             "disk", f"volume {persistent} is persistent; make sure that the data is stored there"
@@ -270,29 +263,29 @@ def keeps_data(definition: Json) -> bool:
     return any(_find_writable_volumes(definition, container) for container in containers)
 
 
-def find_volumes(settings: Settings, definition: Json) -> tuple[str, ...]:
+def find_volumes(settings: Settings, definition: Definition) -> tuple[str, ...]:
     """Return the paths at which the node's container can write to a persistent volume."""
     return tuple(_find_mounts(definition, _find_node_container(settings, definition)))
 
 
-def read_storage(settings: Settings, definition: Json) -> Storage:
+def read_storage(settings: Settings, definition: Definition) -> Storage:
     """Return where a revision stores the server's data."""
     node = _find_node_container(settings, definition)
     return Storage(
         _find_mounts(definition, node),
         registry.server_kind(settings.dialect).find_data_directories(node),
         # The image's name without its registry, its tag or Docker Hub's implicit ``library/``.
-        repository_of(node.get("image", "")).partition("/")[2].removeprefix("library/"),
+        repository_of(node.image).partition("/")[2].removeprefix("library/"),
     )
 
 
-def _find_mounts(definition: Json, container: Json) -> dict[str, str]:
+def _find_mounts(definition: Definition, container: Container) -> dict[str, str]:
     """Map the path of each writable, persistent mount in a container to its volume's identity."""
-    volumes = filter(_classify_persistence, definition.get("volumes") or ())
+    volumes = filter(_classify_persistence, definition.described.get("volumes") or ())
     sources = {volume["name"]: _identify_volume(volume) for volume in volumes}
     return {
         mount["containerPath"]: sources[mount["sourceVolume"]]
-        for mount in container.get("mountPoints") or ()
+        for mount in container.described.get("mountPoints") or ()
         if mount.get("sourceVolume") in sources and not mount.get("readOnly")
         if mount.get("containerPath")
     }

@@ -11,8 +11,11 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import aws_error_code
+from quorumshift.adapters.aws.client import EcsClient, aws_error_code
+from quorumshift.adapters.aws.ecs.reader import describe_definition, describe_services
 from quorumshift.adapters.aws.ecs.service import list_tasks
+from quorumshift.adapters.aws.load_balancer import describe_target_health
+from quorumshift.domain.ecs.services import Service
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.install.assembly import Json
 from quorumshift.names import Names
@@ -84,9 +87,8 @@ def read_first_tasks(client: Callable[..., Any], names: Names, since: datetime) 
 
 def _read_tasks(client: Callable[..., Any], names: Names, since: datetime) -> FirstTasks:
     ecs = client("ecs")
-    services = ecs.describe_services(cluster=names.cluster, services=[names.service])
-    service = next(iter(services["services"]), None)
-    if service is None or (service["status"] != "ACTIVE" and service["createdAt"] < since):
+    service = next(describe_services(ecs, names.cluster, [names.service]), None)
+    if service is None or (not service.is_active and service.described["createdAt"] < since):
         return FirstTasks()
     (listing,) = list_tasks(ecs, names.cluster, [names.service], with_locks=False)
     failed = [
@@ -98,7 +100,7 @@ def _read_tasks(client: Callable[..., Any], names: Names, since: datetime) -> Fi
     ]
     problems = [
         event["message"]
-        for event in service.get("events", ())
+        for event in service.described.get("events", ())
         if event["createdAt"] >= since
         if any(words in event["message"] for words in _SCHEDULER_PROBLEMS)
     ]
@@ -108,7 +110,7 @@ def _read_tasks(client: Callable[..., Any], names: Names, since: datetime) -> Fi
         if task["desiredStatus"] == task["lastStatus"] == "RUNNING"
     )
     is_healthy = passes_container_check and _passes_balancer_check(client, service)
-    return FirstTasks(service["desiredCount"], failed, problems, is_healthy)
+    return FirstTasks(service.desired, failed, problems, is_healthy)
 
 
 def _parse_failed_task(task: Json) -> FailedTask:
@@ -124,30 +126,18 @@ def _parse_failed_task(task: Json) -> FailedTask:
     return FailedTask(task["taskArn"], reason, has_started)
 
 
-def _passes_container_check(ecs: Any, task: Json) -> bool:
+def _passes_container_check(ecs: EcsClient, task: Json) -> bool:
     """Return whether a running task is healthy, or has no container health check."""
     if task.get("healthStatus") == "HEALTHY":
         return True
-    definition = ecs.describe_task_definition(taskDefinition=task["taskDefinitionArn"])
-    containers = definition["taskDefinition"]["containerDefinitions"]
-    return not any(container.get("healthCheck") for container in containers)
+    containers = describe_definition(ecs, task["taskDefinitionArn"]).containers
+    return not any(container.health_command for container in containers)
 
 
-def _passes_balancer_check(client: Callable[..., Any], service: Json) -> bool:
+def _passes_balancer_check(client: Callable[..., Any], service: Service) -> bool:
     """Return whether any task passes the load balancer's health check, if the service has one."""
-    groups = [
-        group
-        for balancer in service.get("loadBalancers", ())
-        for group in (
-            balancer["targetGroupArn"],
-            balancer.get("advancedConfiguration", {}).get("alternateTargetGroupArn"),
-        )
-        if group
-    ]
-    return not groups or any(
-        target["TargetHealth"]["State"] in _PASSING_TARGET_STATES
-        for group in groups
-        for target in client("elbv2").describe_target_health(TargetGroupArn=group)[
-            "TargetHealthDescriptions"
-        ]
+    return not service.target_groups or any(
+        target.state in _PASSING_TARGET_STATES
+        for group in service.target_groups
+        for target in describe_target_health(client("elbv2"), group)
     )

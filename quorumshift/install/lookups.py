@@ -1,12 +1,12 @@
 """Looks up the resource names that an IAM policy needs but the configuration doesn't contain."""
 
-from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import aws_error_code, chunks, paginate
+from quorumshift.adapters.aws.client import EcsClient, aws_error_code, paginate
+from quorumshift.adapters.aws.ecs.reader import describe_definition, describe_services
 from quorumshift.config import Configuration
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.errors import ObservationFailed
@@ -44,27 +44,21 @@ def read_stack_keys(cloudformation: Any, stack: str) -> DiscoveredResources:
     return DiscoveredResources(keys=tuple(filter(None, ids)))
 
 
-def read_service_resources(ecs: Any, configuration: Configuration) -> DiscoveredResources:
+def read_service_resources(ecs: EcsClient, configuration: Configuration) -> DiscoveredResources:
     """Read the ECS services' task definition families and log streams.
 
     Raises ``ObservationFailed`` if a service doesn't exist.
     """
+    cluster, names = configuration.names.cluster, configuration.ecs_services
+    services = list(describe_services(ecs, cluster, names))
+    if missing := set(names) - {service.name for service in services}:
+        raise ObservationFailed(f"ECS service {min(missing)} not found in cluster {cluster}")
     families = {configuration.names.family}
     streams = set()
-    for revision in _fetch_service_revisions(ecs, configuration):
-        definition = ecs.describe_task_definition(taskDefinition=revision)["taskDefinition"]
-        families.add(arn_suffix(revision).partition(":")[0])
-        for container in definition["containerDefinitions"]:
-            options = container.get("logConfiguration", {}).get("options", {})
+    for service in services:
+        families.add(arn_suffix(service.definition).partition(":")[0])
+        for container in describe_definition(ecs, service.definition).containers:
+            options = container.log_options
             if prefix := options.get("awslogs-stream-prefix"):
-                streams.add(f"{options['awslogs-group']}:log-stream:{prefix}/{container['name']}/*")
+                streams.add(f"{options['awslogs-group']}:log-stream:{prefix}/{container.name}/*")
     return DiscoveredResources(families=tuple(sorted(families)), streams=tuple(sorted(streams)))
-
-
-def _fetch_service_revisions(ecs: Any, configuration: Configuration) -> Iterator[str]:
-    cluster = configuration.names.cluster
-    for names in chunks(configuration.ecs_services, 10):  # the limit of DescribeServices
-        services = ecs.describe_services(cluster=cluster, services=names)["services"]
-        if missing := set(names) - {service["serviceName"] for service in services}:
-            raise ObservationFailed(f"ECS service {min(missing)} not found in cluster {cluster}")
-        yield from (service["taskDefinition"] for service in services)

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator
 from typing import Any
 
 from quorumshift.adapters.aws.account import Account
-from quorumshift.adapters.aws.client import paginate
+from quorumshift.adapters.aws.client import EcsClient, paginate
 from quorumshift.config.clients import CLIENT_GROUP_OUTPUT
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.text import and_list
@@ -86,7 +86,7 @@ def _check_client_group(ec2: Any, installed: ServiceStacks) -> Iterator[Obstacle
 
 
 def _check_traffic_role(
-    ecs: Any, installed: ServiceStacks, role_names: Collection[str]
+    ecs: EcsClient, installed: ServiceStacks, role_names: Collection[str]
 ) -> Iterator[Obstacle]:
     """Yield an obstacle if the stacks would delete a role that an adopted service still needs.
 
@@ -95,9 +95,9 @@ def _check_traffic_role(
     """
     if installed.owns_service:  # the service is deleted too
         return
-    service = installed.describe_ecs_service(ecs) or {}
-    for balancer in service.get("loadBalancers", ()):
-        role = arn_suffix(balancer.get("advancedConfiguration", {}).get("roleArn", ""))
+    service = installed.describe_ecs_service(ecs)
+    for target in service.targets if service else ():
+        role = arn_suffix(target.advanced.get("roleArn", ""))
         if role in role_names:
             yield Obstacle(
                 f"The service still needs the IAM role {role}, which these stacks would delete. "

@@ -6,15 +6,15 @@ stack, and returns ``None`` for the other stacks.
 
 import re
 from dataclasses import dataclass, replace
-from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import aws_error_code
-from quorumshift.adapters.aws.ecs import service as ecs_service
+from quorumshift.adapters.aws.client import EcsClient, aws_error_code
+from quorumshift.adapters.aws.ecs.reader import find_service
 from quorumshift.adapters.aws.installed_services import parse_deployment_template
 from quorumshift.config import Configuration
 from quorumshift.config.effects import read_checked_keys
+from quorumshift.domain.ecs.services import Service
 from quorumshift.install.assembly import Json
 from quorumshift.install.changes import Action, ResourceChange
 from quorumshift.install.stacks import Existing
@@ -130,12 +130,12 @@ class ServiceStacks:
                 return read_checked_keys(stack.checked_keys).names
         return names
 
-    def describe_ecs_service(self, ecs: Any) -> Json | None:
+    def describe_ecs_service(self, ecs: EcsClient) -> Service | None:
         """Describe the ECS service, or return ``None`` if there is no active one."""
         names = self.names
         try:
             # `whole` includes the fields that the installed AWS SDK doesn't know.
-            return ecs_service.find(ecs, names.cluster, names.service, whole=True)
+            return find_service(ecs, names.cluster, names.service, whole=True)
         except ClientError as error:
             if aws_error_code(error) == "ClusterNotFoundException":
                 return None

@@ -95,7 +95,7 @@ class Teardown:
         ecs = self._client("ecs")
         if (service := self._installed.describe_ecs_service(ecs)) is None:
             return
-        current = service.get("deploymentConfiguration", {})
+        current = service.configuration
         if (detached := remove_hooks_and_alarms(current, self._names)) != current:
             target = {"cluster": self._names.cluster, "service": self._names.service}
             # RAW sends the JSON as it is, including fields that the AWS SDK doesn't know.

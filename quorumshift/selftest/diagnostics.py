@@ -10,6 +10,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.account import Account
 from quorumshift.adapters.aws.client import aws_error_code, paginate
+from quorumshift.adapters.aws.ecs.reader import describe_services
 from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.adapters.aws.streams import Stream
 from quorumshift.config.settings import evidence_group
@@ -20,7 +21,7 @@ from quorumshift.guard.aws.action_log import STREAM
 from quorumshift.ports.system import Clock
 from quorumshift.selftest.inbox import Inbox
 from quorumshift.selftest.names import RunNames
-from quorumshift.selftest.observer import describe_tasks
+from quorumshift.selftest.observer import read_all_tasks
 from quorumshift.selftest.result import DiagnosticLog, LogEntry
 
 Line = tuple[float, str]
@@ -104,14 +105,13 @@ class Diagnostics:
         """Yield the ECS events of the test's services."""
         ecs = self._account.client("ecs")
         names = self._names
-        response = ecs.describe_services(cluster=names.root, services=list(names.services))
-        for service in response["services"]:
-            for event in service.get("events", ()):
+        for service in describe_services(ecs, names.root, names.services):
+            for event in service.described.get("events", ()):
                 yield event["createdAt"].timestamp(), event["message"]
 
     def _read_stopped_tasks(self) -> Iterator[Line]:
         """Yield the revision and stop reasons of each task that has begun to stop."""
-        for task in describe_tasks(self._account.client("ecs"), self._names.root, extra_arns=set()):
+        for task in read_all_tasks(self._account.client("ecs"), self._names.root, extra_arns=set()):
             if stop_time := task.get("stoppingAt") or task.get("stoppedAt"):
                 revision = arn_suffix(task["taskDefinitionArn"])
                 reasons = (container.get("reason") for container in task.get("containers", ()))

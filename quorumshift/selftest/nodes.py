@@ -1,11 +1,11 @@
 """Changes the self-test's services and tasks, using the same ECS calls as any deployment tool."""
 
 from collections.abc import Callable, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import aws_error_code, aws_error_message
+from quorumshift.adapters.aws.client import EcsClient, aws_error_code, aws_error_message
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.ports.system import Clock
 from quorumshift.selftest.observation import Version
@@ -31,7 +31,7 @@ class Lock(NamedTuple):
 class Nodes:
     """Controls the test's nodes, each of which is an ECS service with one task."""
 
-    def __init__(self, ecs: Any, cluster: str, program: Program, clock: Clock) -> None:
+    def __init__(self, ecs: EcsClient, cluster: str, program: Program, clock: Clock) -> None:
         self._ecs = ecs
         self._cluster = cluster
         self._program = program

@@ -4,7 +4,8 @@ from collections.abc import Callable, Mapping
 from email.utils import parsedate_to_datetime
 from typing import Any
 
-from quorumshift.adapters.aws.client import chunks, paginate
+from quorumshift.adapters.aws.client import EcsClient
+from quorumshift.adapters.aws.ecs.reader import describe_definition, describe_tasks, list_task_arns
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.errors import ObservationFailed, Transient
 from quorumshift.ports.system import Clock
@@ -17,7 +18,6 @@ PAUSE_SECONDS = 5.0
 REST_SECONDS = 600.0
 """How long ECS may take to start a task and to complete its deployment."""
 _MAX_FAILED_STARTS_PER_SERVICE = 3
-_MAX_TASKS_PER_DESCRIBE = 100
 _MAX_OUTAGE_SECONDS = 120.0
 _REMINDER_SECONDS = 60.0
 
@@ -29,16 +29,12 @@ def parse_response_time(response: Mapping[str, Any], clock: Clock) -> float:
     return parsedate_to_datetime(date).timestamp() if date else clock.now()
 
 
-def describe_tasks(ecs: Any, cluster: str, extra_arns: set[str]) -> list[dict[str, Any]]:
+def read_all_tasks(ecs: EcsClient, cluster: str, extra_arns: set[str]) -> list[dict[str, Any]]:
     """Describe the running and stopped tasks that ECS lists in a cluster, plus ``extra_arns``."""
     arns = set(extra_arns)
     for status in ("RUNNING", "STOPPED"):
-        arns.update(paginate(ecs.list_tasks, "taskArns", cluster=cluster, desiredStatus=status))
-    return [
-        task
-        for batch in chunks(sorted(arns), _MAX_TASKS_PER_DESCRIBE)
-        for task in ecs.describe_tasks(cluster=cluster, tasks=batch)["tasks"]
-    ]
+        arns.update(list_task_arns(ecs, cluster, desiredStatus=status))
+    return list(describe_tasks(ecs, cluster, sorted(arns)))
 
 
 class Observer:
@@ -52,7 +48,7 @@ class Observer:
 
     def __init__(
         self,
-        ecs: Any,
+        ecs: EcsClient,
         names: RunNames,
         ends_at: float,
         clock: Clock,
@@ -138,7 +134,7 @@ class Observer:
         if len(response["services"]) < len(names):
             raise Transient(f"ECS didn't return all services of the cluster {cluster}; try again")
         unfinished_arns = {task.arn for task in self.tasks.values() if task.exited is None}
-        for details in describe_tasks(self._ecs, cluster, unfinished_arns):
+        for details in read_all_tasks(self._ecs, cluster, unfinished_arns):
             self._record_task(self._parse_task(details))
         services = tuple(map(self._parse_service, response["services"]))
         return Observation(
@@ -214,8 +210,6 @@ class Observer:
         if self._names.engine:
             return Version.FIRST  # the probes redeploy the same revision
         if revision not in self._versions:
-            response = self._ecs.describe_task_definition(taskDefinition=revision)
-            variables = response["taskDefinition"]["containerDefinitions"][0]["environment"]
-            values = {variable["name"]: variable["value"] for variable in variables}
-            self._versions[revision] = Version(values[VERSION_VARIABLE])
+            container = describe_definition(self._ecs, revision).containers[0]
+            self._versions[revision] = Version(container.environment[VERSION_VARIABLE])
         return self._versions[revision]

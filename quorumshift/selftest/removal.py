@@ -6,11 +6,11 @@ from collections.abc import Callable
 from dataclasses import replace
 from enum import Enum, auto
 from functools import partial
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from quorumshift import registry
 from quorumshift.adapters.aws.account import Account
-from quorumshift.adapters.aws.client import chunks, paginate
+from quorumshift.adapters.aws.client import EcsClient, chunks, paginate
 from quorumshift.config import Environment
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.install.bucket import PackageBucket
@@ -29,7 +29,7 @@ from quorumshift.probe.sandbox.infrastructure import (
     delete_target_group,
 )
 from quorumshift.selftest.names import PATTERN, TAG, RunNames
-from quorumshift.selftest.observer import describe_tasks
+from quorumshift.selftest.observer import read_all_tasks
 
 _MAX_CLUSTERS_PER_DESCRIBE = 100
 
@@ -56,7 +56,7 @@ class Resource(NamedTuple):
     delete: Callable[[], object]
 
 
-def find_runs(ecs: Any) -> list[RunNames]:
+def find_runs(ecs: EcsClient) -> list[RunNames]:
     """List the region's self-test runs, by finding the ECS clusters with a self-test's name and
     tag."""
     names = (arn_suffix(arn) for arn in paginate(ecs.list_clusters, "clusterArns"))
@@ -244,7 +244,7 @@ class Remover:
         retries."""
         ecs = self.client("ecs")
         cluster = self.names.root
-        tasks = describe_tasks(ecs, cluster, extra_arns=set())
+        tasks = read_all_tasks(ecs, cluster, extra_arns=set())
         for task in tasks:
             if task["desiredStatus"] != "STOPPED":
                 ecs.stop_task(cluster=cluster, task=task["taskArn"])

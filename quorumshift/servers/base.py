@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
     from quorumshift.domain.cluster.policy import Capabilities, Finding
+    from quorumshift.domain.ecs.task_definitions import Container, Definition
     from quorumshift.domain.handover.steps import StepKind
     from quorumshift.domain.outage_risks import Outage
     from quorumshift.domain.upgrades import IrreversibleUpgrades
@@ -104,7 +105,7 @@ class ServerKind:
         """
         return False
 
-    def find_data_directories(self, container: Mapping[str, Any]) -> tuple[str, ...]:
+    def find_data_directories(self, container: Container) -> tuple[str, ...]:
         """Return the data directories that a container definition sets."""
         return ()
 
@@ -139,9 +140,7 @@ class ServerKind:
         """Return the upgrades that the server's vendor says cannot be rolled back, if any."""
         return None
 
-    def check_upgrade(
-        self, container: Mapping[str, Any], serving: Mapping[str, Any]
-    ) -> Iterable[Finding]:
+    def check_upgrade(self, container: Container, serving: Container) -> Iterable[Finding]:
         """Check whether the server supports the change from the ``serving`` ECS container
         definition to ``container``. Both modes call this, and it may be given a sidecar."""
         return ()
@@ -244,7 +243,7 @@ class ServerKind:
         """Whether a node with these variables can be read without ``raft.port``."""
         return False
 
-    def has_alternative_to_volume(self, container: Mapping[str, Any]) -> bool:
+    def has_alternative_to_volume(self, container: Container) -> bool:
         """Whether a configuration key would let this node run without a persistent volume."""
         return True
 
@@ -274,9 +273,7 @@ class ServerKind:
         ``InvalidRequest`` for unusable options, and if a change could hit the wrong node."""
         raise NotImplementedError
 
-    def check_container(
-        self, container: Mapping[str, Any], serving: Mapping[str, Any]
-    ) -> Iterable[Finding]:
+    def check_container(self, container: Container, serving: Container) -> Iterable[Finding]:
         """Check whether a node's ECS container definition is safe for a rolling deployment.
 
         ``serving`` is the container in the revision being replaced. It equals ``container`` if
@@ -285,13 +282,13 @@ class ServerKind:
         return ()
 
     def check_task_definition(
-        self, settings: Settings, definition: Mapping[str, Any]
+        self, settings: Settings, definition: Definition
     ) -> Iterable[Finding]:
         """Check whether a whole task definition is safe for a rolling deployment."""
         return ()
 
     def check_static_node(
-        self, settings: Settings, container: Mapping[str, Any], volumes: Collection[str]
+        self, settings: Settings, container: Container, volumes: Collection[str]
     ) -> Iterable[Finding]:
         """Check whether a static node's container is safe for a rolling deployment. ``volumes`` are
         its persistent mount points."""

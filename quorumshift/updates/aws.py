@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import cached_property
 from typing import Any
 
@@ -10,8 +10,16 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws import functions, listener_guard
 from quorumshift.adapters.aws.client import aws_error_code
+from quorumshift.adapters.aws.ecs.reader import describe_definition, find_service
+from quorumshift.adapters.aws.load_balancer import (
+    TargetGroup,
+    describe_target_groups,
+    describe_target_health,
+)
 from quorumshift.config import Configuration
 from quorumshift.domain.cluster.state import parse_cluster_state
+from quorumshift.domain.ecs.services import Service
+from quorumshift.domain.ecs.task_definitions import Definition
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.serialization import to_json
@@ -35,38 +43,33 @@ class AwsRunningService:
         self._client = client
 
     def exists(self) -> bool:
-        return bool(self._service)
+        return self._service.is_active
 
     def read_desired_count(self) -> int:
-        return int(self._service.get("desiredCount", 0))
+        return self._service.desired
 
     def is_deployed_by_codedeploy(self) -> bool:
-        return bool(self._service.get("deploymentController", {}).get("type") == "CODE_DEPLOY")
+        return self._service.controller == "CODE_DEPLOY"
 
     def list_revisions(self) -> list[Revision]:
         return self._revisions
 
     def list_health_checks(self) -> list[HealthCheck]:
         """Return the current health checks of the blue and green target groups."""
-        checks = []
-        for group in (self._blue_group, self._green_group):
-            port = group["HealthCheckPort"]
-            if port == "traffic-port":
-                port = self._configuration.service.port
-            timeout = group["HealthCheckTimeoutSeconds"]
-            checks.append(HealthCheck(int(port), group["HealthCheckPath"], timeout))
-        return checks
+        port = self._configuration.service.port
+        return [
+            HealthCheck(group.health_port or port, group.health_path, group.health_timeout)
+            for group in (self._blue_group, self._green_group)
+        ]
 
     def read_target_states(self) -> dict[str, str]:
         """Return the state of every target in both target groups, such as ``healthy``, by
         address."""
-        describe = self._client("elbv2").describe_target_health
-        states = {}
-        for group in (self._blue_group, self._green_group):
-            health = describe(TargetGroupArn=group["TargetGroupArn"])
-            for target in health["TargetHealthDescriptions"]:
-                states[target["Target"]["Id"]] = target["TargetHealth"]["State"]
-        return states
+        return {
+            target.address: target.state
+            for group in (self._blue_group, self._green_group)
+            for target in describe_target_health(self._client("elbv2"), group.arn)
+        }
 
     def try_health_check(self, check: HealthCheck) -> dict[str, int]:
         """Have ``Observe`` send the check to every task, and return the status codes by address."""
@@ -78,7 +81,7 @@ class AwsRunningService:
         An update resets their weights to blue, so it's refused while green serves traffic.
         ``first`` would relax the check for a stack that has never had it.
         """
-        properties = {"Green": self._green_group["TargetGroupArn"]}
+        properties = {"Green": self._green_group.arn}
         return listener_guard.find_refusal(self._client("elbv2"), properties, first=False)
 
     def count_responding_nodes(self) -> int:
@@ -86,17 +89,15 @@ class AwsRunningService:
         return sum(node.report is not None for node in nodes)
 
     @cached_property
-    def _service(self) -> Json:
-        """The ECS service's description, which is empty if the service doesn't exist."""
+    def _service(self) -> Service:
+        """The ECS service, whose fields are empty if it doesn't exist."""
         try:
-            services = self._client("ecs").describe_services(
-                cluster=self._names.cluster, services=[self._names.service]
-            )["services"]
+            service = find_service(self._client("ecs"), self._names.cluster, self._names.service)
         except ClientError as error:
             if aws_error_code(error) == "ClusterNotFoundException":
-                return {}
+                return Service()
             raise
-        return next((service for service in services if service["status"] == "ACTIVE"), {})
+        return service or Service()
 
     @cached_property
     def _revisions(self) -> list[Revision]:
@@ -104,30 +105,28 @@ class AwsRunningService:
         arns = set(self._query_observe(REVISIONS_IN_USE, {}))
         # A deployment that has just started has no tasks yet.
         for kind in ("deployments", "taskSets"):
-            arns.update(deployment["taskDefinition"] for deployment in self._service.get(kind, ()))
-        describe = self._client("ecs").describe_task_definition
-        return [
-            parse_revision(describe(taskDefinition=arn)["taskDefinition"]) for arn in sorted(arns)
-        ]
+            arns.update(entry["taskDefinition"] for entry in self._service.described.get(kind, ()))
+        ecs = self._client("ecs")
+        return [parse_revision(describe_definition(ecs, arn)) for arn in sorted(arns)]
 
     @cached_property
-    def _blue_group(self) -> Json:
+    def _blue_group(self) -> TargetGroup:
         return self._describe_target_group(
             self._names.blue, self._configuration.adopt.blue_target_group
         )
 
     @cached_property
-    def _green_group(self) -> Json:
+    def _green_group(self) -> TargetGroup:
         return self._describe_target_group(
             self._names.green, self._configuration.adopt.green_target_group
         )
 
-    def _describe_target_group(self, name: str, adopted_arn: str) -> Json:
+    def _describe_target_group(self, name: str, adopted_arn: str) -> TargetGroup:
         """Describe the user's existing target group if one was adopted, or else ours by
         ``name``."""
         selector = {"TargetGroupArns": [adopted_arn]} if adopted_arn else {"Names": [name]}
-        (group,) = self._client("elbv2").describe_target_groups(**selector)["TargetGroups"]
-        return dict(group)
+        (group,) = describe_target_groups(self._client("elbv2"), **selector)
+        return group
 
     def _query_observe(self, query: str, arguments: Json) -> Any:
         """Run a named query in the deployed ``Observe`` function, and return its result. Raises
@@ -165,17 +164,17 @@ class AwsRunningService:
         return dict(response)
 
 
-def parse_revision(definition: Mapping[str, Any]) -> Revision:
+def parse_revision(definition: Definition) -> Revision:
     """Collect what the containers of a task definition need, including its sidecars."""
-    images, secrets, kms_variables = [], [], []
-    for container in definition["containerDefinitions"]:
-        images.append(container["image"])
-        log_secrets = container.get("logConfiguration", {}).get("secretOptions", ())
-        secrets += [secret["valueFrom"] for secret in (*container.get("secrets", ()), *log_secrets)]
-        if login := container.get("repositoryCredentials"):
+    secrets: list[str] = []
+    kms_variables = []
+    for container in definition.containers:
+        log_secrets = container.described.get("logConfiguration", {}).get("secretOptions", ())
+        secrets += [*container.secrets.values(), *(secret["valueFrom"] for secret in log_secrets)]
+        if login := container.described.get("repositoryCredentials"):
             secrets.append(login["credentialsParameter"])
-        for variable in container.get("environment", ()):
-            if _KMS_KEY.match(variable.get("value", "")):
-                kms_variables.append(variable["name"])
-    arn = definition["taskDefinitionArn"]
-    return Revision(arn, tuple(images), tuple(secrets), tuple(kms_variables))
+        kms_variables += [
+            key for key, text in container.environment.items() if _KMS_KEY.match(text)
+        ]
+    images = tuple(container.image for container in definition.containers)
+    return Revision(definition.arn, images, tuple(secrets), tuple(kms_variables))

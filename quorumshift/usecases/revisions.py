@@ -16,6 +16,7 @@ from typing import Any
 
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.policy import Finding
+from quorumshift.domain.ecs.task_definitions import Container, parse_definition
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.containers import (
     PENDING_IMAGE,
@@ -83,7 +84,7 @@ class RevisionChooser:
     definitions: TaskDefinitions
     images: ImageResolver
     refused_upgrades: IrreversibleUpgrades | None = None
-    check_upgrade: Callable[[Mapping[str, Any], Mapping[str, Any]], Iterable[Finding]] | None = None
+    check_upgrade: Callable[[Container, Container], Iterable[Finding]] | None = None
 
     def choose(self, request: Request, built: str | None = None) -> RevisionChoice:
         """Choose the task definition revision and image to deploy, with any warnings and refusals.
@@ -169,12 +170,12 @@ class RevisionChooser:
         """Return the server's findings about the containers whose image changes."""
         if self.check_upgrade is None:
             return []
-        live_containers = self.definitions.contents(live)["containerDefinitions"]
+        live_containers = parse_definition(self.definitions.contents(live)).containers
         return [
             finding
-            for container in contents["containerDefinitions"]
+            for container in parse_definition(contents).containers
             for serving in live_containers
-            if serving["name"] == container["name"] and serving["image"] != container.get("image")
+            if serving.name == container.name and serving.image != container.image
             for finding in self.check_upgrade(container, serving)
         ]
 
@@ -455,7 +456,7 @@ class RevisionChooser:
 
 
 def _list_images(contents: Mapping[str, Any]) -> list[str]:
-    return [str(container.get("image") or "") for container in contents["containerDefinitions"]]
+    return [container.image for container in parse_definition(contents).containers]
 
 
 def register_revision(

@@ -14,7 +14,7 @@ from quorumshift.config import (
 )
 from quorumshift.config.adopt import Adopt
 from quorumshift.config.checks import OwnCheck, compute_metric_wait_minutes, parse_function_name
-from quorumshift.domain.deployment.appspec import Capacity
+from quorumshift.domain.ecs.services import Capacity
 
 ORDERS = Configuration(Service("orders"))
 

@@ -3,6 +3,7 @@
 from dataclasses import field, make_dataclass, replace
 from typing import Any
 
+from quorumshift.adapters.aws.load_balancer import Balancer, Listener, Rule
 from quorumshift.config.adopt import Adopt
 from quorumshift.config.configuration import Configuration
 from quorumshift.config.deployment import Build, GitHub, Notifications, Schedule
@@ -17,19 +18,15 @@ from quorumshift.doctor.images import Project, Repository
 from quorumshift.doctor.notifications import Canary, Topic
 from quorumshift.doctor.queries import Identity
 from quorumshift.doctor.roles import Role
-from quorumshift.doctor.service import (
-    ClusterFacts,
-    Container,
-    Definition,
-    Placement,
-    ServiceFacts,
-    TaskSet,
-)
-from quorumshift.doctor.traffic import Balancer, Listener, TargetGroup
+from quorumshift.doctor.service import ClusterFacts
+from quorumshift.doctor.traffic import TargetGroupFacts
 from quorumshift.doctor.vpc import SecurityGroup, SecurityGroupRule, Subnet
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.cluster.state import ClusterState
+from quorumshift.domain.ecs.services import Capacity, Placement, TaskSet
+from quorumshift.domain.ecs.services import Service as EcsService
+from quorumshift.domain.ecs.task_definitions import Container, Definition
 from tests.domain.cluster_builder import cluster
 
 Account = make_dataclass(
@@ -120,22 +117,46 @@ NETWORK = {
     "security_groups": QueryResult(SECURITY_GROUPS),
     "endpoints": QueryResult(frozenset()),
 }
+
+
+def build_capacity(weights: dict[str, int], on_demand_base: int = 0) -> tuple[Capacity, ...]:
+    """Build a capacity provider strategy. A base adds FARGATE if ``weights`` doesn't have it."""
+    weights = {"FARGATE": 0, **weights} if on_demand_base else weights
+    return tuple(
+        Capacity(name, weight, on_demand_base if name == "FARGATE" else 0)
+        for name, weight in weights.items()
+    )
+
+
+def forward(weights: dict[str, int], *, is_default: bool = True, **options: Any) -> Rule:
+    """Build a rule with one forward action. ``options`` are added to its ``ForwardConfig``."""
+    groups = [{"TargetGroupArn": arn, "Weight": weight} for arn, weight in weights.items()]
+    return Rule([{"ForwardConfig": {"TargetGroups": groups, **options}}], is_default=is_default)
+
+
 TASK_SET = TaskSet(
-    id="ecs-svc/1",
     status="PRIMARY",
     steady=True,
     definition="arn:task-definition/app:7",
     platform="1.4.0",
     running=3,
-    wanted=3,
-    providers={"FARGATE": 1},
+    desired=3,
+    capacity=build_capacity({"FARGATE": 1}),
     placement=Placement(PRIVATE_SUBNET_IDS, ("sg-task",)),
 )
-SERVICE = ServiceFacts("ACTIVE", "CODE_DEPLOY", 3, 3, {"FARGATE": 1}, (TASK_SET,), "ENABLED")
+SERVICE = EcsService(
+    status="ACTIVE",
+    controller="CODE_DEPLOY",
+    desired=3,
+    running=3,
+    capacity=TASK_SET.capacity,
+    sets=(TASK_SET,),
+    rebalancing="ENABLED",
+)
 CONTAINER = Container(
     name="app",
     image=f"{OWN_REPOSITORY}@{DIGEST}",
-    ports=frozenset({8080, 3001, 2379, 2380}),
+    ports=(2379, 2380, 3001, 8080),
     stop_timeout=30,
     environment={"PROMOTION": "orchestrated", "LOG": "info"},
     secrets={"TOKEN": "arn:secret"},
@@ -150,13 +171,15 @@ BALANCER = Balancer(
     Placement(("p-0", "p-1", "p-2"), ("sg-lb",)),
 )
 LISTENERS = (
-    Listener("arn:listener/80", 80, {BLUE: 100, GREEN: 0}, False),
-    Listener("arn:listener/9090", 9090, {BLUE: 100, GREEN: 0}, False),
+    Listener("arn:listener/80", 80, "HTTPS", route=forward({BLUE: 100, GREEN: 0})),
+    Listener("arn:listener/9090", 9090, "HTTPS", route=forward({BLUE: 100, GREEN: 0})),
 )
 HEALTHY_TARGETS = {"10.0.0.4": "healthy", "10.0.1.4": "healthy", "10.0.2.4": "healthy"}
 TARGETS = (
-    TargetGroup(BLUE, "app-blue", "ip", 8080, "3001", "/health", 30, HEALTHY_TARGETS),
-    TargetGroup(GREEN, "app-green", "ip", 8080, "3001", "/health", 30, {}),
+    TargetGroupFacts(
+        BLUE, "app-blue", "ip", 8080, 3001, "/health", delay=30, targets=HEALTHY_TARGETS
+    ),
+    TargetGroupFacts(GREEN, "app-green", "ip", 8080, 3001, "/health", delay=30, targets={}),
 )
 DEPLOYMENT_GROUP = DeploymentSetup(
     platform="ECS",

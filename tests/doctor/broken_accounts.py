@@ -29,8 +29,10 @@ from tests.doctor.accounts import (
     SUBNETS,
     TARGETS,
     TASK_SET,
+    build_capacity,
     build_cluster_in_zones,
     fit,
+    forward,
 )
 from tests.domain.cluster_builder import cluster
 
@@ -170,12 +172,12 @@ ACCOUNT_FAULTS: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "no primary task set",
     ),
     "other providers": (
-        override_task_set(providers={"FARGATE_SPOT": 1}),
+        override_task_set(capacity=build_capacity({"FARGATE_SPOT": 1})),
         {"service/capacity providers", "voters/Spot"},
         "FARGATE 1",
     ),
     "a provider the cluster lacks": (
-        override_task_set(providers={"mine": 1}),
+        override_task_set(capacity=build_capacity({"mine": 1})),
         {"service/capacity providers"},
         "mine is not associated",
     ),
@@ -187,7 +189,7 @@ ACCOUNT_FAULTS: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     ),
     "another container": (override_container(name="web"), {"service/container"}, "contains web"),
     "a port is missing": (
-        override_container(ports=frozenset({8080, 3001, 2379})),
+        override_container(ports=(2379, 3001, 8080)),
         {"service/ports"},
         "missing 2380",
     ),
@@ -241,12 +243,12 @@ ACCOUNT_FAULTS: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "Application Load Balancer",
     ),
     "half of the traffic": (
-        override_listener(0, weights={BLUE: 50, GREEN: 50}),
+        override_listener(0, route=forward({BLUE: 50, GREEN: 50})),
         {"traffic/production listener"},
         "weight 100",
     ),
     "another group": (
-        override_listener(1, weights={"arn:targetgroup/other/9": 100}),
+        override_listener(1, route=forward({"arn:targetgroup/other/9": 100})),
         {"traffic/test listener"},
         "other/9",
     ),
@@ -256,7 +258,9 @@ ACCOUNT_FAULTS: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "load_balancer.plain_http = true",
     ),
     "a rule beside the default action": (
-        override_listener(0, ruled=frozenset({GREEN, "arn:targetgroup/other/9"})),
+        override_listener(
+            0, rules=(forward({GREEN: 1, "arn:targetgroup/other/9": 1}, is_default=False),)
+        ),
         {"traffic/production listener"},
         "a listener rule forwards to app-green",
     ),
@@ -266,17 +270,23 @@ ACCOUNT_FAULTS: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "s-2 only has IPv6 addresses",
     ),
     "a production listener on the empty group": (
-        override_listener(0, weights={BLUE: 0, GREEN: 100}),
+        override_listener(0, route=forward({BLUE: 0, GREEN: 100})),
         {"traffic/production listener"},
         "app-green has no healthy targets, so requests fail with HTTP 503",
     ),
     "a test listener on the empty group": (
-        override_listener(1, weights={BLUE: 0, GREEN: 100}),
+        override_listener(1, route=forward({BLUE: 0, GREEN: 100})),
         {"traffic/test listener"},
         "the serving tasks are in app-blue",
     ),
     "a sticky listener": (
-        override_listener(0, sticky=True),
+        override_listener(
+            0,
+            route=forward(
+                {BLUE: 100, GREEN: 0},
+                TargetGroupStickinessConfig={"Enabled": True, "DurationSeconds": 3600},
+            ),
+        ),
         {"traffic/production listener"},
         "stickiness",
     ),
@@ -296,7 +306,7 @@ ACCOUNT_FAULTS: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "/health on port 3001",
     ),
     "another health port": (
-        override_target_group(0, health_port="traffic-port"),
+        override_target_group(0, health_port=0),
         {"traffic/health check of app-blue"},
         "/health on port 8080",
     ),

@@ -8,6 +8,7 @@ import pytest
 from quorumshift.config import load
 from quorumshift.doctor.checks import WARNING, CheckState, QueryResult
 from quorumshift.doctor.images import read_project
+from quorumshift.domain.ecs.task_definitions import parse_definition
 from tests.adapters.aws.api import Api, build_environment
 from tests.doctor.accounts import DEFINITION, EXPECTED, TASK_SET
 from tests.doctor.broken_accounts import override_service
@@ -30,7 +31,8 @@ def run_architecture_check(tasks, configured, machine, adopted=True, installed=N
     api = Api("codebuild", batch_get_projects={"projects": [project]})
     facts["project"] = read_project.read(mock.Mock(return_value=api, expected=EXPECTED))
     described = {"runtimePlatform": {"cpuArchitecture": tasks}} if tasks else {}
-    facts["definition"] = QueryResult(replace(DEFINITION, described=described))
+    architecture = parse_definition({"containerDefinitions": [], **described}).architecture
+    facts["definition"] = QueryResult(replace(DEFINITION, architecture=architecture))
     expected, account = build_case(
         facts, service={"architecture": configured}, adopt={"service": adopted}
     )
@@ -66,7 +68,7 @@ def test_moving_a_created_service_to_arm_is_only_a_warning():
 
 def test_ec2_tasks_without_a_platform_get_a_warning():
     # No Fargate capacity provider means that the tasks run on EC2.
-    on_ec2 = override_service(providers={}, sets=(replace(TASK_SET, providers={}),))
+    on_ec2 = override_service(capacity=(), sets=(replace(TASK_SET, capacity=()),))
     assert "has no runtimePlatform" in run_architecture_check("", "x86_64", X86, **on_ec2).seen
 
 

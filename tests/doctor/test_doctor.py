@@ -28,6 +28,8 @@ from quorumshift.doctor.diagnose import diagnose
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.images import Repository
 from quorumshift.doctor.vpc import Endpoint
+from quorumshift.domain.cluster.observation import Replacement
+from quorumshift.domain.cluster.replacement import TAG, format_replacement_tag
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import InvalidRequest
 from tests.adapters.aws.api import Api
@@ -43,8 +45,10 @@ from tests.doctor.accounts import (
     TARGETS,
     Account,
     bare,
+    build_capacity,
     build_expected,
     fit,
+    forward,
 )
 from tests.doctor.broken_accounts import (
     ACCOUNT_FAULTS,
@@ -218,7 +222,7 @@ def test_listener_protocols_must_match_the_file_but_adopted_production_may_use_h
 
 
 def test_split_traffic_during_a_deployment_fails_no_check() -> None:
-    weights = override_listener(0, weights={BLUE: 60, GREEN: 40})  # the production listener
+    weights = override_listener(0, route=forward({BLUE: 60, GREEN: 40}))  # the production listener
     shifting = fit(
         active=QueryResult("d-1"),
         **weights,
@@ -254,7 +258,8 @@ def test_a_starting_unresponsive_green_node_is_tolerated_only_during_a_deploymen
 
 
 def test_an_extra_task_during_a_node_replacement_fails_no_check() -> None:
-    replacing = fit(**override_service(desired=4, desired_later=3))
+    tag = {"key": TAG, "value": format_replacement_tag(Replacement("0123abcd", tasks=3, since=1.0))}
+    replacing = fit(**override_service(desired=4, described={"tags": [tag]}))
     assert not find_checks_in_state(CheckState.FAIL, replacing)
     assert (
         "returns to 3 after the node replacement"
@@ -284,7 +289,10 @@ def test_moving_to_the_ecs_engine_requires_each_target_group_to_have_a_listener(
     name = "deployment/target groups of the listeners"
 
     def says(tested: str) -> Check:
-        both = replace(production, weights={blue.arn: 1}), replace(test, weights={tested: 1})
+        both = (
+            replace(production, route=forward({blue.arn: 1})),
+            replace(test, route=forward({tested: 1})),
+        )
         return run_checks(fit(listeners=QueryResult(both)), moved)[name]
 
     assert (says(green.arn).state, says(blue.arn).state) == (CheckState.OK, CheckState.FAIL)
@@ -423,7 +431,7 @@ def test_with_fargate_spot_the_on_demand_base_must_cover_a_quorum(
 ) -> None:
     """The quorum of three voters is two."""
     spot = {"FARGATE": 0, "FARGATE_SPOT": 1}
-    here = fit(**override_task_set(providers=spot, on_demand_base=base))
+    here = fit(**override_task_set(capacity=build_capacity(spot, base)))
     service = replace(EXPECTED.service, capacity_providers={"FARGATE_SPOT": 1}, on_demand_base=base)
     checks = run_checks(here, build_expected(service=service))
     assert checks["voters/Spot"].state is state

@@ -8,8 +8,9 @@ import pytest
 from quorumshift.doctor.checks import CheckState, QueryResult
 from quorumshift.doctor.diagnose import diagnose_group, find_pending_stacks
 from quorumshift.doctor.risks import classify_failures, list_blue_green_blockers
+from quorumshift.domain.ecs.services import parse_service
 from quorumshift.servers.etcd.doctor import TargetCheck, read_own_target_checks
-from tests.doctor.accounts import EXPECTED, SERVICE, build_expected, fit
+from tests.doctor.accounts import EXPECTED, build_expected, fit
 from tests.doctor.broken_accounts import override_container, override_target_group
 
 FAILS_WHEN_FULL = "/health?serializable=true"
@@ -45,11 +46,11 @@ PLACES = {
     "guarded container": lambda path: (GUARD, curl(path)),
     "our target group": lambda path: (
         {},
-        override_target_group(1, health_port="2379", health_path=path),
+        override_target_group(1, health_port=2379, health_path=path),
     ),
     "adopted target group": lambda path: (
         {"adopt": {"blue_target_group": "arn:blue"}},
-        override_target_group(0, health_port="2379", health_path=path, health_secured=True),
+        override_target_group(0, health_port=2379, health_path=path, health_protocol="HTTPS"),
     ),
     "guarded target group": lambda path: (
         GUARD,
@@ -91,7 +92,7 @@ def test_unreadable_target_groups_are_reported_as_skipped():
 
 def test_a_guarded_services_target_groups_are_read_with_their_containers_port():
     balancers = [{"targetGroupArn": name, "containerPort": 2379} for name in ("http", "tcp")]
-    service = replace(SERVICE, described={"loadBalancers": balancers})
+    service = parse_service({"loadBalancers": balancers})
 
     def describe_target_groups(TargetGroupArns):
         groups = [

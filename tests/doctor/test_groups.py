@@ -34,11 +34,11 @@ from quorumshift.doctor.network import (
 )
 from quorumshift.doctor.notifications import Canary, Topic
 from quorumshift.doctor.roles import Role, find_hook_roles
-from quorumshift.doctor.service import Placement
 from quorumshift.doctor.traffic import listener_on
 from quorumshift.doctor.vpc import SecurityGroupRule
 from quorumshift.domain.cluster.observation import ClusterObservation, MemberListSource
 from quorumshift.domain.cluster.state import ClusterState
+from quorumshift.domain.ecs.services import Placement
 from quorumshift.engines.ecs.doctor import required_hooks
 from tests.doctor.accounts import (
     BALANCER,
@@ -54,8 +54,10 @@ from tests.doctor.accounts import (
     SUBNETS,
     Account,
     bare,
+    build_capacity,
     build_cluster_in_zones,
     fit,
+    forward,
 )
 from tests.doctor.broken_accounts import (
     make_subnet_ipv6_only,
@@ -268,14 +270,18 @@ def build_capacity_provider_cases() -> dict[str, Case]:
     mixed = {"FARGATE_SPOT": 3, "FARGATE": 1}
     both = {"capacity_providers": mixed}
     return {
-        "one provider of another weight": build_case(override_task_set(providers={"FARGATE": 5})),
-        "two providers": build_case(override_task_set(providers=mixed), service=both),
-        "two providers of other weights": build_case(
-            override_task_set(providers=mixed | {"FARGATE": 2}), service=both
+        "one provider of another weight": build_case(
+            override_task_set(capacity=build_capacity({"FARGATE": 5}))
         ),
-        "another base": build_case(override_task_set(on_demand_base=2)),
+        "two providers": build_case(
+            override_task_set(capacity=build_capacity(mixed)), service=both
+        ),
+        "two providers of other weights": build_case(
+            override_task_set(capacity=build_capacity(mixed | {"FARGATE": 2})), service=both
+        ),
+        "another base": build_case(override_task_set(capacity=build_capacity({"FARGATE": 1}, 2))),
         "adopted, without providers": build_case(
-            override_task_set(providers={}), adopt={"service": True}
+            override_task_set(capacity=()), adopt={"service": True}
         ),
     }
 
@@ -296,7 +302,7 @@ def test_the_service_checks_require_the_configured_settings_unless_it_is_adopted
         "by ECS, before the second stack": build_case(half, deployment=ecs),
         "by CodeDeploy, before the second stack": build_case(half),
         "about to move to ECS": build_case({}, deployment={**ecs, "moved_from_codedeploy": True}),
-        "a short ARN": build_case(override_service(short_arn=True), adopt={"service": True}),
+        "a short ARN": build_case(override_service(arn="arn:service/app"), adopt={"service": True}),
         "one task": build_case(override_service(desired=1)),
         **{
             f"platform {one!r}": build_case(override_task_set(platform=one))
@@ -331,7 +337,7 @@ def test_the_voter_checks_find_quorum_risks_from_zones_spot_rebalancing_and_scal
         ),
         "a deployment has just begun": build_case(override_voter_zones("a", "a", "b", busy="d-2")),
         "Spot, and no task set": build_case(
-            override_service(sets=(), providers={"FARGATE_SPOT": 1})
+            override_service(sets=(), capacity=build_capacity({"FARGATE_SPOT": 1}))
         ),
         "rebalancing is not told": build_case(override_service(rebalancing="")),
         "no locks, no rebalancing": build_case(
@@ -377,7 +383,7 @@ def build_internal_and_grpc_cases() -> dict[str, Case]:
     internal = {"balancer": QueryResult(replace(BALANCER, scheme="internal"))}
     grpc = {"grpc": True}
     default_method = override_target_group(
-        0, protocol="GRPC", health_path="/AWS.ALB/healthcheck", health_port="8080"
+        0, protocol="GRPC", health_path="/AWS.ALB/healthcheck", health_port=8080
     )
     custom_method = override_target_group(0, protocol="GRPC", health_path="/shop.Orders/Ping")
     return {
@@ -403,9 +409,9 @@ def test_the_traffic_checks_validate_the_load_balancer_listeners_and_target_grou
         ),
         "the load balancer may not be read": build_case({"balancer": DENIED}),
         "no listeners": build_case({"listeners": QueryResult(())}),
-        "a listener that forwards nothing": build_case(override_listener(1, weights={})),
+        "a listener that forwards nothing": build_case(override_listener(1, route=forward({}))),
         "split, by ECS": build_case(
-            override_listener(1, weights={GREEN: 10, BLUE: 90}), deployment={"engine": "ecs"}
+            override_listener(1, route=forward({GREEN: 10, BLUE: 90})), deployment={"engine": "ecs"}
         ),
     }
     assert_matches_golden_file(

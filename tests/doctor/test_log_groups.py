@@ -1,14 +1,13 @@
 """Tests that ``doctor`` reports a task definition's missing log group, whoever created it."""
 
-from dataclasses import replace
-
 import pytest
 
 from quorumshift.doctor.checks import CheckState, QueryResult
 from quorumshift.doctor.deletions import read_log_groups
 from quorumshift.doctor.risks import is_risk
+from quorumshift.domain.ecs.task_definitions import parse_definition
 from tests.adapters.aws.api import Api, make_client_error
-from tests.doctor.accounts import DEFINITION, EXPECTED, fit
+from tests.doctor.accounts import EXPECTED, fit
 from tests.doctor.golden_files import run_check_group
 from tests.doctor.test_queries import build_query_runner, make_scripted_clients
 
@@ -18,7 +17,7 @@ SIMILAR_NAME = {"logGroups": [{"logGroupName": "/ecs/sidecar-old"}]}
 def check_log_groups(response, **options):
     logging = {"logDriver": "awslogs", "options": {"awslogs-group": "/ecs/sidecar", **options}}
     containers = [{"name": "app"}, {"name": "sidecar", "logConfiguration": logging}]
-    definition = QueryResult(replace(DEFINITION, described={"containerDefinitions": containers}))
+    definition = QueryResult(parse_definition({"containerDefinitions": containers}))
     clients = make_scripted_clients(logs=Api("logs", describe_log_groups=response))
     groups = build_query_runner(clients, definition=definition)[read_log_groups]
     checks = run_check_group("service", EXPECTED, fit(log_groups=groups)).checks

@@ -23,6 +23,7 @@ from awsstage.testing import service_deployments
 from awsstage.testing.service_deployments import TrafficShiftingService
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.functions import ObserveFunction
+from quorumshift.adapters.aws.load_balancer import Rule
 from quorumshift.config.adopt import Adopt
 from quorumshift.doctor.account import (
     BOOTSTRAP_PARAMETER,
@@ -47,10 +48,12 @@ from quorumshift.doctor.roles import (
     read_roles,
     simulate_permissions,
 )
-from quorumshift.doctor.service import Definition, Placement, read_definition, read_service
-from quorumshift.doctor.traffic import read_listeners, read_targets
+from quorumshift.doctor.service import read_definition, read_service
+from quorumshift.doctor.traffic import _find_other_groups, read_listeners, read_targets
 from quorumshift.doctor.vpc import read_endpoints, read_security_groups, read_subnets, read_vpc
 from quorumshift.domain.cluster.state import ClusterState as ClusterLook
+from quorumshift.domain.ecs.services import Placement
+from quorumshift.domain.ecs.task_definitions import Definition
 from quorumshift.domain.errors import ObservationFailed, Transient
 from tests.adapters.aws.api import Api, make_client_error
 from tests.adapters.aws.loopback import get_shared_session
@@ -372,12 +375,11 @@ def test_a_listeners_default_target_group_is_read_separately_from_its_rules_grou
         setup=QueryResult(),
     )[read_listeners].required
     # An action with a single target group gives it the weight 1.
-    assert (found.weights, found.sticky) == ({"arn:g": 1}, False)
-    assert (found.protocol, found.ruled) == ("HTTPS", frozenset({"arn:other"}))
+    assert found.route.weights == {"arn:g": 1}
+    assert (found.protocol, _find_other_groups(found)) == ("HTTPS", {"arn:other"})
 
 
 def test_a_shared_listeners_weights_come_from_the_rule_for_the_services_target_groups() -> None:
-    """``ruled`` holds the target groups of the listener's other rules."""
     names = EXPECTED.names
     mine, theirs = (f"arn:targetgroup/{name}/1" for name in (names.green, "another"))
     listener = {"ListenerArn": "arn:l", "Port": 443, "Protocol": "HTTPS", "DefaultActions": []}
@@ -396,7 +398,7 @@ def test_a_shared_listeners_weights_come_from_the_rule_for_the_services_target_g
         balancer=QueryResult(BALANCER),
         setup=QueryResult(),
     )[read_listeners].required
-    assert (found.weights, found.ruled) == ({mine: 1}, frozenset({theirs}))
+    assert (found.route.weights, _find_other_groups(found)) == ({mine: 1}, {theirs})
 
 
 @pytest.mark.parametrize(
@@ -474,9 +476,9 @@ def test_a_service_arn_without_the_cluster_name_is_detected_as_short(
     arn = f"arn:aws:ecs:us-east-1:123456789012:service/{path}"
     found = {"serviceArn": arn, "status": "ACTIVE", "desiredCount": 3, "runningCount": 3}
     api = Api("ecs", describe_services={"services": [found]})
-    assert (
-        build_query_runner(make_scripted_clients(ecs=api))[read_service].required.short_arn is short
-    )
+    service = build_query_runner(make_scripted_clients(ecs=api))[read_service]
+    checks = run_check_group("service", EXPECTED, fit(service=service)).checks
+    assert any(check.name == "ARN of the service" for check in checks) is short
 
 
 def test_a_deregistered_revision_counts_as_absent(clients: Any) -> None:
@@ -674,7 +676,7 @@ def test_the_codedeploy_role_must_pass_task_roles_modify_rules_and_invoke_hooks(
     """``arn:t`` and ``arn:e`` are the task role and the execution role."""
     identity = Identity("123456789012", "arn:aws-cn:iam::123456789012:user/ada", "cn-north-1")
     production, test = fit().listeners.required
-    listeners = QueryResult((replace(production, rule="arn:rule"), test))
+    listeners = QueryResult((replace(production, route=Rule(arn="arn:rule")), test))
     aws = build_query_runner(
         make_scripted_clients(),
         identity=QueryResult(identity),

@@ -15,7 +15,7 @@ from awsstage.core.world import REGION
 from awsstage.lambdas.code import build_zip_package as zipped
 from awsstage.testing.service import prepare_sample_service as create_stage
 from awsstage.testing.service import until
-from quorumshift.adapters.aws.ecs import service as ecs_service
+from quorumshift.adapters.aws.ecs.reader import find_service
 from quorumshift.cli.commands.install import blue_green, installer, settings, waiting
 from quorumshift.cli.main import main
 from quorumshift.config import load, override
@@ -115,7 +115,7 @@ class Miniature:
                 cluster=name, service=name, status=["PENDING", "IN_PROGRESS"]
             )["serviceDeployments"]
 
-        if ecs_service.find(ecs, name, name):
+        if find_service(ecs, name, name):
             until(lambda: not list_active_deployments())
         return self.cluster
 
@@ -240,7 +240,7 @@ def miniature(world, engine, role, tmp_path, capsys, monkeypatch):
     monkeypatch.setattr(settings, "describe_pending_settings", lambda _: "")
     monkeypatch.setattr("quorumshift.install.stacks.PAUSE_SECONDS", 0.2)
     yield stacks
-    if ecs_service.find(service.ecs, service.name, service.name):
+    if find_service(service.ecs, service.name, service.name):
         service.end()
 
 

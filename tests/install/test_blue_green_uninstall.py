@@ -16,6 +16,7 @@ import pytest
 from awsstage.testing.service import engine, until
 from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
 from quorumshift.adapters.clock import SystemClock
+from quorumshift.domain.ecs.services import parse_service
 from quorumshift.domain.errors import Transient
 from quorumshift.install.service_stacks import ServiceStacks
 from quorumshift.install.stacks import Stacks
@@ -193,7 +194,7 @@ def test_the_role_that_an_adopted_service_uses_is_never_deleted(adopted, monkeyp
     adopted.resources["deployment"]["Role"] = role
     adopted.run(INSTALL)
     described = {"loadBalancers": [{"advancedConfiguration": {"roleArn": f"role/{adopted.name}"}}]}
-    monkeypatch.setattr(ServiceStacks, "describe_ecs_service", lambda *_: described)
+    monkeypatch.setattr(ServiceStacks, "describe_ecs_service", lambda *_: parse_service(described))
     assert "Run `quorumshift install` first" in adopted.refuse("uninstall --yes")
     role["DeletionPolicy"] = "RetainExceptOnCreate"
     adopted.run(INSTALL)

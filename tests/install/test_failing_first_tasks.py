@@ -220,7 +220,9 @@ def test_a_failing_health_check_is_reported(miniature, monkeypatch, check):
     assert "Check service.health_" in output
 
 
-@pytest.mark.parametrize(("container", "passes"), [({}, True), ({"healthCheck": {"a": 1}}, False)])
+@pytest.mark.parametrize(
+    ("container", "passes"), [({}, True), ({"healthCheck": {"command": ["CMD", "check"]}}, False)]
+)
 def test_a_task_of_unknown_health_passes_only_without_a_container_health_check(container, passes):
     definition = {"taskDefinition": {"containerDefinitions": [container]}}
     ecs = SimpleNamespace(describe_task_definition=lambda **_: definition)

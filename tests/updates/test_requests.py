@@ -13,6 +13,7 @@ from quorumshift.config import load
 from quorumshift.config.effects import read_checked_keys, read_previous_keys, select_checked_keys
 from quorumshift.config.reading import as_stored
 from quorumshift.config.settings import Settings
+from quorumshift.domain.ecs.task_definitions import parse_definition
 from quorumshift.domain.errors import InvalidRequest, Transient
 from quorumshift.names import BLUE_GREEN_CONFIG_KEY
 from quorumshift.updates import requests
@@ -179,10 +180,12 @@ def test_parsed_revision_includes_sidecar_log_driver_and_registry_secrets():
     server = {"image": "app", "environment": [key, {"name": "LEVEL", "value": "info"}]}
     sidecar = {
         "image": "proxy",
-        "secrets": [{"valueFrom": "token"}],
+        "secrets": [{"name": "TOKEN", "valueFrom": "token"}],
         "logConfiguration": {"secretOptions": [{"valueFrom": "logs"}]},
         "repositoryCredentials": {"credentialsParameter": "login"},
     }
-    parsed = parse_revision({"taskDefinitionArn": "arn", "containerDefinitions": [server, sidecar]})
+    parsed = parse_revision(
+        parse_definition({"taskDefinitionArn": "arn", "containerDefinitions": [server, sidecar]})
+    )
     # The ARN, the images, the secrets, and the variables that hold a KMS key's ARN.
     assert parsed == Revision("arn", ("app", "proxy"), ("token", "logs", "login"), ("SEAL",))

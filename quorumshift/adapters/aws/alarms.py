@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorumshift.adapters.aws.client import chunks, paginate
-from quorumshift.adapters.aws.listeners import group_name
+from quorumshift.adapters.aws.load_balancer import group_name
 from quorumshift.domain.deployment.progress import Alarm
 from quorumshift.domain.deployment.serving import ForwardedGroup
 

@@ -20,8 +20,14 @@ from quorumshift.adapters.aws.keepalive import enable_keepalive
 from quorumshift.domain.errors import Transient
 
 if TYPE_CHECKING:
+    from types_boto3_ecs import ECSClient
+    from types_boto3_elbv2 import ElasticLoadBalancingv2Client
+
     from quorumshift.adapters.aws.call_limits import CallLimits
 
+# The stubs are installed only for development. These aliases are never evaluated at run time.
+type EcsClient = ECSClient
+type ElbClient = ElasticLoadBalancingv2Client
 
 _MAX_QUOTED_CHARACTERS = 80
 _HTML = re.compile(rb"\s*<(!doctype\s+html|html)\b", re.IGNORECASE)
@@ -144,12 +150,14 @@ def _quote(body: bytes) -> str:
     return repr(text[:_MAX_QUOTED_CHARACTERS]) if text else "nothing"
 
 
-class Client:
+class Client(Any):
     """A botocore client that is built when its first operation is called.
 
     After botocore's own retries, an operation raises ``Transient`` for a failure that another try
     may cure: throttling, server errors, broken connections, and responses that are not AWS's.
     Everything else passes through unchanged.
+
+    It extends ``Any`` so that it can be passed as any service's typed client.
     """
 
     def __init__(

@@ -12,6 +12,7 @@ from typing import Any
 from botocore.exceptions import BotoCoreError, ClientError
 
 from quorumshift.adapters.aws.bootstrap_table import BootstrapTable
+from quorumshift.adapters.aws.ecs.reader import describe_definition
 from quorumshift.adapters.aws.logs import TaskLogs
 from quorumshift.config import Configuration
 from quorumshift.config.settings import bootstrap_table
@@ -77,9 +78,8 @@ def read_task_log(client: Callable[..., Any], cluster: str, task: str) -> str:
         described = ecs.describe_tasks(cluster=cluster, tasks=[task])["tasks"]
         if not described:
             return "(ECS no longer knows this task)"
-        revision = described[0]["taskDefinitionArn"]
-        definition = ecs.describe_task_definition(taskDefinition=revision)["taskDefinition"]
-        container = definition["containerDefinitions"][0]["name"]  # the stacks define only one
-        return TaskLogs(client("logs"), definition, container).read_tail(arn_suffix(task))
+        definition = describe_definition(ecs, described[0]["taskDefinitionArn"])
+        container = definition.containers[0].name  # the stacks define only one
+        return TaskLogs(client("logs"), definition.described, container).read_tail(arn_suffix(task))
     except (BotoCoreError, ClientError, Transient) as error:
         return f"(could not read the logs: {error})"

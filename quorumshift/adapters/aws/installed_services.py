@@ -12,7 +12,8 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import aws_error_code, chunks, paginate
+from quorumshift.adapters.aws.client import EcsClient, aws_error_code, paginate
+from quorumshift.adapters.aws.ecs.reader import describe_services
 from quorumshift.config.settings import PREFIX
 from quorumshift.domain.environments import STATED_NAME_OUTPUT
 from quorumshift.domain.serialization import get_mapping
@@ -209,13 +210,10 @@ def fetch_variables(lambdas: Any, name: str) -> Json:
     return get_mapping(get_mapping(function, "Environment"), "Variables")
 
 
-def has_services(ecs: Any, guard: InstalledService) -> bool:
+def has_services(ecs: EcsClient, guard: InstalledService) -> bool:
     """Whether any of the guard's services still exists. Assume so if ECS denies the request."""
     try:
-        pages = (
-            ecs.describe_services(cluster=guard.cluster, services=batch)["services"]
-            for batch in chunks(guard.services, 10)
-        )
-        return any(service.get("status") == "ACTIVE" for page in pages for service in page)
+        services = describe_services(ecs, guard.cluster, guard.services)
+        return any(service.is_active for service in services)
     except ClientError as error:
         return aws_error_code(error) != "ClusterNotFoundException"

@@ -5,6 +5,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from quorumshift.domain.ecs.services import Capacity, Placement
+
 HANDOVER_STAGE = "AfterAllowTraffic"
 """The stage at which the votes are handed over. CodeDeploy calls no hook after it."""
 ROLLBACK_EVENTS = ("DEPLOYMENT_FAILURE", "DEPLOYMENT_STOP_ON_ALARM", "DEPLOYMENT_STOP_ON_REQUEST")
@@ -13,31 +15,6 @@ TOO_MANY_ALARMS = (
     "combine your alarms into a composite alarm (`aws cloudwatch put-composite-alarm`) and list "
     "that alarm instead"
 )
-ON_DEMAND, SPOT = "FARGATE", "FARGATE_SPOT"
-"""Fargate's capacity providers. AWS may take the capacity of the second one back at any time."""
-
-
-@dataclass(frozen=True, slots=True)
-class TaskNetwork:
-    """The new task set's subnet and security group IDs, and whether its tasks get public IPs."""
-
-    subnets: tuple[str, ...]
-    security_groups: tuple[str, ...]
-    public_ip: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class Capacity:
-    """One entry of a capacity provider strategy.
-
-    ``provider``: its name.
-    ``weight``: its share of the tasks beyond ``base``.
-    ``base``: how many tasks it gets at least.
-    """
-
-    provider: str
-    weight: int = 0
-    base: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +30,7 @@ class Blueprint:
     container: str
     port: int
     platform_version: str | None
-    network: TaskNetwork | None
+    network: Placement | None
     capacity: tuple[Capacity, ...]
 
 
@@ -77,7 +54,7 @@ def build_app_spec(
         properties["NetworkConfiguration"] = {
             "AwsvpcConfiguration": {
                 "Subnets": list(blueprint.network.subnets),
-                "SecurityGroups": list(blueprint.network.security_groups),
+                "SecurityGroups": list(blueprint.network.groups),
                 "AssignPublicIp": "ENABLED" if blueprint.network.public_ip else "DISABLED",
             }
         }

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorumshift.domain.deployment.strategy import list_hook_stages
+from quorumshift.domain.ecs.services import parse_service
 from quorumshift.domain.errors import DeploymentRefused
 from quorumshift.names import to_kebab_case
 
@@ -60,7 +61,7 @@ class ExistingService:
         """Controller and load balancer, as far as the service does not have them yet. ``service``:
         as DescribeServices returns it. Raises ``DeploymentRefused`` if its users come another way
         than the one that our checks and alarms watch."""
-        balancers = _serving(service).get("loadBalancers") or ()
+        balancers = parse_service(service).serving.described.get("loadBalancers") or ()
         if len(balancers) != 1:
             raise _refused(f"has {len(balancers)} load balancers, but exactly one is required")
         (balancer,) = balancers
@@ -167,13 +168,6 @@ def _rule(named: str | None, listener: str, rules: Rules) -> str:
 
 def _refused(why: str) -> DeploymentRefused:
     return DeploymentRefused(f"the service {why}. Nothing was deployed")
-
-
-def _serving(service: Mapping[str, Any]) -> Mapping[str, Any]:
-    """CodeDeploy's primary task set, which knows the target group that serves; later the service
-    itself."""
-    sets = service.get("taskSets") or ()
-    return next((one for one in sets if one.get("status") == "PRIMARY"), service)
 
 
 def is_of_codedeploy(service: Mapping[str, Any]) -> bool:

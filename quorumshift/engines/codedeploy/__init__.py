@@ -151,7 +151,7 @@ class CodeDeploy(BlueGreen):
         from quorumshift.engines.codedeploy.groups import TrafficShifts
 
         if context.settings.listener:  # a command's settings have none
-            listener = self.test_route(context).describe_listener()["ListenerArn"]
+            listener = self.test_route(context).describe_listener().arn
         else:
             listener = TrafficShifts(*_get_group_arguments(context)).find_listener("test")
         rule_groups = context.settings.rule_groups

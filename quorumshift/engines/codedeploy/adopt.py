@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from quorumshift.adapters.aws.load_balancer import describe_target_groups
 from quorumshift.adopt.reading import Json, ServiceReader
 from quorumshift.adopt.running_service import RunningService, Safeguards
 from quorumshift.domain.deployment.strategy import get_shift_minutes
@@ -45,8 +46,8 @@ def read_deployments(reader: ServiceReader, seen: RunningService) -> RunningServ
 
 def _both(reader: ServiceReader, seen: RunningService, pair: Json) -> tuple[str, ...]:
     names = [str(one["name"]) for one in pair["targetGroups"]]
-    found = reader.ask("elbv2").describe_target_groups(Names=names)["TargetGroups"]
-    return tuple(dict.fromkeys((*seen.groups, *(str(one["TargetGroupArn"]) for one in found))))
+    found = describe_target_groups(reader.ask("elbv2"), Names=names)
+    return tuple(dict.fromkeys((*seen.groups, *(one.arn for one in found))))
 
 
 def _safeguards(reader: ServiceReader, group: Json) -> Safeguards:

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from quorumshift.adapters.aws.load_balancer import Listener
 from quorumshift.doctor.checks import (
     REDEPLOY,
     Checklist,
@@ -24,7 +25,6 @@ from quorumshift.doctor.resource_types import APPLICATION, DEPLOYMENT_GROUP
 from quorumshift.doctor.roles import Permission, build_invoke_permission, list_pass_role_permissions
 from quorumshift.doctor.service import read_definition
 from quorumshift.doctor.traffic import (
-    Listener,
     check_setup_listeners,
     check_setup_targets,
     our_listeners,
@@ -154,9 +154,9 @@ def _collect_listener_arns(pairs: list[dict[str, Any]], route: str) -> frozenset
 def _list_rules(expected: Expected, listeners: Sequence[Listener]) -> tuple[str, ...]:
     """Return the ARNs of the service's rules on its production and test listeners."""
     return tuple(
-        listener.rule
+        listener.route.arn
         for listener in our_listeners(expected, listeners)
-        if listener and listener.rule
+        if listener and not listener.route.is_default
     )
 
 

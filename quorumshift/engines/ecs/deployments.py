@@ -12,7 +12,7 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.alarms import AlarmConfiguration, read_alarm_states
-from quorumshift.adapters.aws.client import aws_error_code
+from quorumshift.adapters.aws.client import EcsClient, aws_error_code
 from quorumshift.domain.deployment.alarm_versions import mentions
 from quorumshift.domain.deployment.metadata import DeploymentMetadata, build_metadata
 from quorumshift.domain.deployment.progress import (
@@ -184,7 +184,13 @@ class ServiceDeployments:
     """Implements ``ports.Deployments`` for one service under the ECS controller."""
 
     def __init__(
-        self, ecs: Any, cluster: str, service: str, logged: LoggedDetails, *, moved: bool = False
+        self,
+        ecs: EcsClient,
+        cluster: str,
+        service: str,
+        logged: LoggedDetails,
+        *,
+        moved: bool = False,
     ) -> None:
         """Set ``moved`` for a service migrated from CodeDeploy, whose first ECS deployment doesn't
         create it."""
@@ -303,7 +309,7 @@ class ServiceDeployments:
 class ServiceAlarms:
     """Implements ``ports.AlarmReader`` for one service under the ECS controller."""
 
-    def __init__(self, ecs: Any, cloudwatch: Any, cluster: str, service: str) -> None:
+    def __init__(self, ecs: EcsClient, cloudwatch: Any, cluster: str, service: str) -> None:
         self._reader = ListedDeployments(ecs, cluster, service)
         self._cloudwatch = cloudwatch
 

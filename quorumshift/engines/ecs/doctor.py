@@ -10,8 +10,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.adapters.aws.ecs import service as active_service
-from quorumshift.adapters.aws.listeners import group_name
+from quorumshift.adapters.aws.ecs.reader import find_service
+from quorumshift.adapters.aws.load_balancer import group_name
 from quorumshift.doctor.checks import (
     REDEPLOY,
     Checklist,
@@ -39,6 +39,7 @@ from quorumshift.domain.deployment.existing_service import (
     listener_of,
 )
 from quorumshift.domain.deployment.strategy import list_hook_stages
+from quorumshift.domain.ecs.services import Service
 from quorumshift.engines.blue_green.doctor import BlueGreenNeeds
 
 _RULE_KEYS = ("productionListenerRule", "testListenerRule")
@@ -58,7 +59,7 @@ class EcsNeeds(BlueGreenNeeds):
         """Read the service's deployment settings, or return ``None`` if the service doesn't
         exist."""
         names = aws.expected.names
-        service = active_service.find(aws("ecs"), names.cluster, names.service)
+        service = find_service(aws("ecs"), names.cluster, names.service)
         return _parse_setup(service, f"{names.cluster}/{names.service}") if service else None
 
     def role_permissions(self, aws: Aws, setup: DeploymentSetup) -> tuple[Permission, ...]:
@@ -100,26 +101,19 @@ class EcsNeeds(BlueGreenNeeds):
 NEEDS = EcsNeeds()
 
 
-def _parse_setup(service: Mapping[str, Any], name: str) -> DeploymentSetup:
-    """Convert a service from DescribeServices to the deployment settings that ``doctor`` checks."""
-    configuration = service.get("deploymentConfiguration") or {}
+def _parse_setup(service: Service, name: str) -> DeploymentSetup:
+    """Convert a service to the deployment settings that ``doctor`` checks."""
+    configuration = service.configuration
     alarms = configuration.get("alarms") or {}
-    balancers = [
-        entry for entry in service.get("loadBalancers") or () if entry.get("targetGroupArn")
-    ]
-    advanced = [entry.get("advancedConfiguration") or {} for entry in balancers]
+    advanced = [target.advanced for target in service.targets if target.group]
     production, test = (
         frozenset(str(entry[key]) for entry in advanced if entry.get(key)) for key in _RULE_KEYS
     )
-    groups = [
-        *(str(entry["targetGroupArn"]) for entry in balancers),
-        *(str(entry["alternateTargetGroupArn"]) for entry in advanced if entry),
-    ]
     return DeploymentSetup(
         platform="ECS",
         role=next((str(entry.get("roleArn") or "") for entry in advanced), ""),
         services=(name,),
-        targets=frozenset(map(group_name, groups)),
+        targets=frozenset(map(group_name, service.target_groups)),
         production=frozenset(map(listener_of, production)),
         test=frozenset(map(listener_of, test)),
         rollback=frozenset(),
@@ -128,7 +122,7 @@ def _parse_setup(service: Mapping[str, Any], name: str) -> DeploymentSetup:
         rules=production | test,
         hooks=frozenset(_parse_hooks(configuration)),
         hook_roles=hook_roles(configuration),
-        target_arns=frozenset(groups),
+        target_arns=frozenset(service.target_groups),
     )
 
 
@@ -207,7 +201,9 @@ def _check_target_groups_attached(checks: Checklist, expected: Expected, facts: 
         checks.skip(because("the listeners or target groups are missing or unreadable"), name)
         return
     service_listeners = our_listeners(expected, listeners)
-    attached = {group for resource in service_listeners if resource for group in resource.weights}
+    attached = {
+        group for resource in service_listeners if resource for group in resource.route.weights
+    }
     unattached = [resource.name for resource in targets if resource.arn not in attached]
     checks.require(
         not unattached,

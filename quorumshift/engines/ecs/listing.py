@@ -7,8 +7,8 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import aws_error_code, chunks, paginate
-from quorumshift.adapters.aws.ecs import service as active_service
+from quorumshift.adapters.aws.client import EcsClient, aws_error_code, chunks, paginate
+from quorumshift.adapters.aws.ecs.service import describe
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.deployment.existing_service import is_of_codedeploy
 from quorumshift.domain.deployment.metadata import DeploymentMetadata, parse_metadata
@@ -40,7 +40,7 @@ class ListedDeployments:
     """Lists the deployments of one service, newest first."""
 
     def __init__(
-        self, ecs: Any, cluster: str, service: str, logged: LoggedDetails = lambda _: {}
+        self, ecs: EcsClient, cluster: str, service: str, logged: LoggedDetails = lambda _: {}
     ) -> None:
         self._ecs = ecs
         self._read_logged_details = logged
@@ -51,7 +51,7 @@ class ListedDeployments:
 
         With ``whole``, the result keeps the fields that our version of botocore doesn't know.
         """
-        return active_service.describe(self._ecs, **self._service_arguments, whole=whole)
+        return describe(self._ecs, *self._service_arguments.values(), whole=whole)
 
     def build_arn(self, deployment: str) -> str:
         """Build a service deployment's ARN from its ID."""
@@ -83,7 +83,7 @@ class ListedDeployments:
                 details["serviceDeploymentArn"]: details
                 for details in response["serviceDeployments"]
             }
-            yield from (by_arn[arn] for arn in batch if arn in by_arn)
+            yield from (dict(by_arn[arn]) for arn in batch if arn in by_arn)
 
     def list_ours(self, **filters: Any) -> Iterator[tuple[dict[str, Any], DeploymentMetadata]]:
         """Lazily yield the deployments that quorumshift started, with their metadata, newest first.
@@ -158,7 +158,7 @@ def get_deployment_id(details: Mapping[str, Any]) -> str:
 class ServiceRevisions:
     """The revisions of one service, each with the id that its tasks are ``startedBy``."""
 
-    def __init__(self, ecs: Any, cluster: str, service: str) -> None:
+    def __init__(self, ecs: EcsClient, cluster: str, service: str) -> None:
         self._reader = ListedDeployments(ecs, cluster, service)
 
     def __call__(self, service: Mapping[str, Any]) -> list[dict[str, Any]]:

@@ -16,8 +16,8 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, paginate
-from quorumshift.adapters.aws.listeners import parse_weights
+from quorumshift.adapters.aws.client import aws_error_code, aws_error_message
+from quorumshift.adapters.aws.load_balancer import describe_rules
 from quorumshift.adapters.aws.newer_fields import RAW
 from quorumshift.domain.deployment.existing_service import ExistingService, is_of_codedeploy
 from quorumshift.domain.deployment.metadata import DeploymentMetadata, append_metadata
@@ -284,8 +284,5 @@ class ServiceTakeover:
 
     def _groups(self, listener: str) -> dict[str, set[str]]:
         """Each rule of the listener → the target groups that it names."""
-        asked = self._elbv2.describe_rules
-        return {
-            str(rule["RuleArn"]): set(parse_weights(rule["Actions"]))
-            for rule in paginate(asked, "Rules", "NextMarker", "Marker", ListenerArn=listener)
-        }
+        rules = describe_rules(self._elbv2, ListenerArn=listener)
+        return {rule.arn: set(rule.weights) for rule in rules}

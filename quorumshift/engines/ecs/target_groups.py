@@ -9,7 +9,8 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.listeners import group_name
+from quorumshift.adapters.aws.client import EcsClient
+from quorumshift.adapters.aws.load_balancer import group_name
 from quorumshift.domain.deployment.progress import TargetGroups
 from quorumshift.engines.ecs.listing import ListedDeployments
 from quorumshift.logs import logger
@@ -18,7 +19,7 @@ from quorumshift.logs import logger
 class RevisionTargetGroups:
     """Implements ``ports.TargetGroupReader`` for one service under the ECS controller."""
 
-    def __init__(self, ecs: Any, cluster: str, service: str) -> None:
+    def __init__(self, ecs: EcsClient, cluster: str, service: str) -> None:
         self._ecs = ecs
         self._reader = ListedDeployments(ecs, cluster, service)
 

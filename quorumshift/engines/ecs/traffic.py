@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from typing import Any
 
+from quorumshift.adapters.aws.client import EcsClient
 from quorumshift.domain.deployment.existing_service import is_of_codedeploy
 from quorumshift.domain.deployment.progress import TrafficStep
 from quorumshift.domain.deployment.strategy import parse_strategy
@@ -14,7 +15,11 @@ class ServiceRules:
     """Reads the ARNs of the listener rules from the service."""
 
     def __init__(
-        self, ecs: Any, cluster: str, service: str, find_listener: Callable[[], str] = lambda: ""
+        self,
+        ecs: EcsClient,
+        cluster: str,
+        service: str,
+        find_listener: Callable[[], str] = lambda: "",
     ) -> None:
         """``find_listener`` returns the production listener's ARN, which replaces the rule's ARN
         while the service still uses CodeDeploy."""

@@ -82,15 +82,13 @@ def check_fitness(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
         checks.skip(because("the ECS service is missing or unreadable"), "percentages")
         return
     settings = Settings.unprovisioned(expected.configuration)
-    for finding in check_service_requirements(
-        settings, service.described, definition.described if definition else None
-    ):
+    for finding in check_service_requirements(settings, service.described, definition):
         if finding.name in (CONTROLLER, NETWORK_MODE):  # the "service" checks report these
             checks.skip(because(f"the service's {finding.name} is {finding.seen}"), "percentages")
         elif finding.unsure:
             checks.warn(finding.name, finding.seen, finding.fix)
         elif finding.name == "percentages" and finding.fix:
-            cluster_and_service = (settings.cluster, service.described["serviceName"])
+            cluster_and_service = (settings.cluster, service.name)
             correction = build_percentage_correction(settings, service.described)
             checks.fail(
                 finding.name,
@@ -191,9 +189,7 @@ def check_retirement(checks: Checklist, _: Expected, facts: Facts, __: PendingSt
     service = facts[read_service].value
     wait = facts[read_retirement_wait]
     name = "retirement wait"
-    capacity_types = (
-        (str(service.described.get("launchType")), *service.providers) if service else ()
-    )
+    capacity_types = (service.launch_type, *service.providers) if service else ()
     if service and not any(capacity.startswith("FARGATE") for capacity in capacity_types):
         checks.not_applicable("the tasks don't run on Fargate", name)
     elif wait.value is None:
@@ -270,7 +266,7 @@ def check_server(checks: Checklist, expected: Expected, facts: Facts, _: Pending
                 f"the port mappings for {images} ({join_numbers(sorted(mapped_ports)[:10])}) don't "
                 f"include {kind} port {port}"
             )
-            if definition.described.get("networkMode") == "host":  # which needs no mapping
+            if definition.network_mode == "host":  # which needs no mapping
                 checks.warn("server", problem, f"if the server isn't listening on that port, {fix}")
             else:
                 skip_advice = "If the node responds, run `quorumshift install --skip-check server`"
@@ -285,7 +281,7 @@ def check_membership(checks: Checklist, expected: Expected, facts: Facts, _: Pen
     definition = facts[read_definition].value
     if definition is None or configuration.cluster.membership or configuration.membership == STATIC:
         return
-    container = definition.find_server_container(expected.raft_ports, expected.service.container)
+    container = definition.find_container(expected.service.container, ports=expected.raft_ports)
     if not container:
         return
     reason = membership.why_static(expected.raft.dialect, container.environment, container.command)

@@ -10,25 +10,26 @@ import math
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import cache, partial
 from typing import Any
 
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.alarms import AlarmConfiguration, fetch_alarms, read_alarm_states
 from quorumshift.adapters.aws.client import (
+    EcsClient,
     aws_error_code,
     aws_error_message,
-    chunks,
     describe_organization_denial,
     find_denied_action,
     paginate,
 )
 from quorumshift.adapters.aws.ecs.instances import has_static_port
+from quorumshift.adapters.aws.ecs.reader import describe_definition, describe_services
 from quorumshift.adapters.aws.ecs.service import (
     EcsService,
     TaskListing,
     TaskLocks,
-    definitions,
     list_tasks,
     own_address,
 )
@@ -36,6 +37,7 @@ from quorumshift.adapters.connection import endpoint
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.observation import Colour, RaftView
 from quorumshift.domain.deployment.progress import Alarm, TaskFailure
+from quorumshift.domain.ecs.task_definitions import Definition
 from quorumshift.domain.errors import ChangeRefused, DeploymentRefused, MissingResource, Transient
 from quorumshift.domain.text import one_line
 from quorumshift.guard.aws import images
@@ -50,8 +52,6 @@ from quorumshift.ports.raft import RaftControl
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import GreenTask, Roster
 
-_MAX_SERVICES_PER_CALL = 10
-"""The most services that one call of DescribeServices takes."""
 _MAX_UNPACED_SERVICES = 9
 _MAX_LISTINGS_PER_SECOND = 15
 """An account may read tasks 20 times a second, after a burst of 100 (ECS API Reference, "Request
@@ -95,14 +95,14 @@ class Fleet:
 
     def __init__(
         self,
-        ecs: Any,
+        ecs: EcsClient,
         cluster: str,
         services: Sequence[str],
         container: str,
         *aliases: str,
         locate: Callable[[Mapping[str, Any]], str] = lambda task: "",
         pace: Clock | None = None,
-        find_volumes: Callable[[Mapping[str, Any]], tuple[str, ...]] | None = None,
+        find_volumes: Callable[[Definition], tuple[str, ...]] | None = None,
     ) -> None:
         """Create a reader for each service.
 
@@ -115,7 +115,7 @@ class Fleet:
         self._pace = pace
         self._ecs = ecs
         self._cluster = cluster
-        self.definition = definitions(ecs)
+        self.definition = cache(partial(describe_definition, ecs))  # a revision never changes
         self._denied: set[str] = set()
         self._readers = {
             service: EcsService(
@@ -131,12 +131,9 @@ class Fleet:
     def read_active_services(self) -> tuple[tuple[ServiceState, ...], tuple[str, ...]]:
         """Return the active services in the configured order, and the names of the others."""
         active = {
-            service["serviceName"]: ServiceState(service)
-            for names in chunks(list(self._readers), _MAX_SERVICES_PER_CALL)
-            for service in self._ecs.describe_services(
-                cluster=self._cluster, services=names, include=["TAGS"]
-            )["services"]
-            if service.get("status") == "ACTIVE"
+            service.name: ServiceState(service.described)
+            for service in describe_services(self._ecs, self._cluster, [*self._readers], tags=True)
+            if service.is_active
         }
         missing = tuple(name for name in self._readers if name not in active)
         return tuple(active[name] for name in self._readers if name in active), missing
@@ -232,7 +229,7 @@ class Fleet:
         """
         if revision not in self._planned:  # a revision never changes
             try:
-                definition = self.definition(revision)
+                definition = self.definition(revision).described
                 version = images.parse_version(revision, definition, self._containers)
                 self._settings[revision] = images.flatten_settings(definition)
             except ClientError as error:
@@ -247,7 +244,7 @@ class Fleet:
         if not self.read_version(revision).settings:  # the revision was deleted
             return False
         # Ignore the digests that a rollback has put in place of image tags.
-        definition = images.without_pins(self.definition(revision))
+        definition = images.without_pins(self.definition(revision).described)
         key = "containerDefinitions"
         return bool(definition[key] == images.without_pins(other)[key])
 
@@ -422,7 +419,7 @@ class Fleet:
 
     def tag(self, service: ServiceState, tags: Mapping[str, str]) -> None:
         """Set tags of a service. Raises ``ChangeRefused``."""
-        ecs_tags = [{"key": key, "value": value} for key, value in tags.items()]
+        ecs_tags: list[Any] = [{"key": key, "value": value} for key, value in tags.items()]
         try:
             self._ecs.tag_resource(resourceArn=service.described["serviceArn"], tags=ecs_tags)
         except ClientError as error:

@@ -8,7 +8,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.adapters.aws.ecs import service as active_service
-from quorumshift.adapters.aws.listeners import group_name, parse_weights
+from quorumshift.adapters.aws.load_balancer import describe_listeners, group_name
 from quorumshift.domain.deployment.appspec import (
     Blueprint,
     build_app_spec,
@@ -196,9 +196,8 @@ class CodeDeploySandbox(EcsSandbox):
 
     def _weights(self) -> dict[str, int]:
         """Fetch the production listener's weight for each target group, by ARN."""
-        response = self._ask("elbv2").describe_listeners(ListenerArns=[self._around.rule])
-        listener_weights = parse_weights(response["Listeners"][0]["DefaultActions"])
-        return {group: listener_weights.get(group, 0) for group in self._around.groups}
+        (listener,) = describe_listeners(self._ask("elbv2"), ListenerArns=[self._around.rule])
+        return {group: listener.route.weights.get(group, 0) for group in self._around.groups}
 
 
 def choose_sandbox_class(probe: str) -> type[EcsSandbox]:

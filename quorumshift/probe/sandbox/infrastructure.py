@@ -16,7 +16,14 @@ from typing import Any
 from botocore.exceptions import BotoCoreError, ClientError
 
 from quorumshift.adapters.aws.account import one_line
-from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, chunks, paginate
+from quorumshift.adapters.aws.client import (
+    EcsClient,
+    ElbClient,
+    aws_error_code,
+    aws_error_message,
+    chunks,
+    paginate,
+)
 from quorumshift.domain.errors import InvalidRequest, QuorumshiftError, Transient
 from quorumshift.ports.system import Clock
 from quorumshift.probe.questions import LeftoverResource
@@ -162,7 +169,7 @@ class LoadBalancerBuilder:
     ``elb`` is the ELBv2 client, and ``port`` is the production listener's port.
     """
 
-    def __init__(self, elb: Any, name: str, removals: Removals, port: int) -> None:
+    def __init__(self, elb: ElbClient, name: str, removals: Removals, port: int) -> None:
         self._elb = elb
         self._name = name
         self._removals = removals
@@ -199,6 +206,7 @@ class LoadBalancerBuilder:
         name = f"{self._name}-{suffix}"
         remove = functools.partial(delete_target_group, elb, name)
         command = _format_elb_delete_command("target-group", name, "TargetGroups[0].TargetGroupArn")
+        matcher: Any = {"HttpCode": "200-499"}
         create = functools.partial(
             elb.create_target_group,
             Name=name,
@@ -208,7 +216,7 @@ class LoadBalancerBuilder:
             TargetType="ip",
             HealthCheckIntervalSeconds=10,
             HealthyThresholdCount=2,
-            Matcher={"HttpCode": "200-499"},
+            Matcher=matcher,
         )
         response = self._removals.create_and_track(
             f"the target group {name}", command, remove, create
@@ -240,14 +248,14 @@ class LoadBalancerBuilder:
         )
         return str(response["LoadBalancers"][0]["LoadBalancerArn"])
 
-    def _create_listener(self, balancer: str, action: dict[str, Any], port: int) -> str:
+    def _create_listener(self, balancer: str, action: Any, port: int) -> str:
         """Create a listener, which is deleted together with the load balancer."""
         response = self._elb.create_listener(
             LoadBalancerArn=balancer, Protocol="HTTP", Port=port, DefaultActions=[action]
         )
         return str(response["Listeners"][0]["ListenerArn"])
 
-    def _create_listener_with_rule(self, balancer: str, action: dict[str, Any], port: int) -> str:
+    def _create_listener_with_rule(self, balancer: str, action: Any, port: int) -> str:
         """Create a listener with a rule that applies ``action`` to every path, and return the
         rule's ARN. Both are deleted together with the load balancer."""
         not_found = {"StatusCode": "404", "ContentType": "text/plain"}
@@ -616,7 +624,7 @@ def retry_until_role_propagates[T](call: Callable[[], T], clock: Clock) -> T:
         clock.sleep(PAUSE_SECONDS)
 
 
-def delete_service(ecs: Any, cluster: str, name: str) -> None:
+def delete_service(ecs: EcsClient, cluster: str, name: str) -> None:
     """Delete a service. Unlock its tasks first, in case a lock would prevent the deletion."""
     with contextlib.suppress(ClientError):
         if tasks := ecs.list_tasks(cluster=cluster, family=name)["taskArns"]:
@@ -624,13 +632,13 @@ def delete_service(ecs: Any, cluster: str, name: str) -> None:
     ecs.delete_service(cluster=cluster, service=name, force=True)
 
 
-def delete_load_balancer(elb: Any, name: str) -> None:
+def delete_load_balancer(elb: ElbClient, name: str) -> None:
     """Delete a load balancer with its listeners and rules."""
     for balancer in elb.describe_load_balancers(Names=[name])["LoadBalancers"]:
         elb.delete_load_balancer(LoadBalancerArn=balancer["LoadBalancerArn"])
 
 
-def delete_target_group(elb: Any, name: str) -> None:
+def delete_target_group(elb: ElbClient, name: str) -> None:
     for group in elb.describe_target_groups(Names=[name])["TargetGroups"]:
         elb.delete_target_group(TargetGroupArn=group["TargetGroupArn"])
 
@@ -649,7 +657,7 @@ def delete_security_group(ec2: Any, name: str) -> None:
         ec2.delete_security_group(GroupId=group["GroupId"])
 
 
-def delete_family(ecs: Any, family: str) -> None:
+def delete_family(ecs: EcsClient, family: str) -> None:
     """Deregister and delete all revisions of a task definition family."""
     list_revisions = functools.partial(
         paginate, ecs.list_task_definitions, "taskDefinitionArns", familyPrefix=family

@@ -8,8 +8,10 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import aws_error_code, paginate
+from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.adapters.aws.ecs import service as active_service
+from quorumshift.adapters.aws.ecs.reader import describe_services, find_service, list_task_arns
+from quorumshift.adapters.aws.load_balancer import describe_rules
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.ports.system import Clock
 from quorumshift.probe.questions import SUCCESSFUL, SandboxState
@@ -74,12 +76,10 @@ class EcsSandbox:
 
     def subnets_of(self, cluster: str, service: str) -> list[str]:
         """Return the subnets of another service. Raises ``InvalidRequest`` if it is missing."""
-        found = self._ecs.describe_services(cluster=cluster, services=[service])["services"]
-        live = [one for one in found if one.get("status") == "ACTIVE"]
-        for one in [*live, *(each for whole in live for each in whole.get("taskSets") or [])]:
-            network = (one.get("networkConfiguration") or {}).get("awsvpcConfiguration") or {}
-            if network.get("subnets"):
-                return list(network["subnets"])
+        found = find_service(self._ecs, cluster, service)
+        for one in (found, *found.task_sets) if found else ():
+            if one.placement.subnets:
+                return list(one.placement.subnets)
         raise InvalidRequest(
             f"can't choose subnets, because the service {service} was not found in the cluster "
             f"{cluster}; pass two with --subnets"
@@ -328,8 +328,8 @@ class EcsSandbox:
 
     def _not_up(self, why: str) -> ObservationFailed:
         cluster, name = self._which.values()
-        told = self._ecs.describe_services(cluster=cluster, services=[name])["services"]
-        last = next(iter(told[0].get("events") or []), {}).get("message", "")
+        (told,) = describe_services(self._ecs, cluster, [name])
+        last = next(iter(told.described.get("events") or []), {}).get("message", "")
         return ObservationFailed(
             f"the service {name} didn't start: {why} {last} Its tasks need a network route to "
             f"{self._workload.image}."
@@ -341,19 +341,12 @@ class EcsSandbox:
 
     def _tasks(self, desired: str = "RUNNING") -> set[str]:
         """List the ARNs of the service's tasks with the given desired status."""
-        found = paginate(
-            self._ecs.list_tasks,
-            "taskArns",
-            cluster=self._which["cluster"],
-            family=self._name,
-            desiredStatus=desired,
-        )
-        return set(found)
+        cluster = self._which["cluster"]
+        return set(list_task_arns(self._ecs, cluster, family=self._name, desiredStatus=desired))
 
     def _weights(self) -> dict[str, int]:
-        (rule,) = self._ask("elbv2").describe_rules(RuleArns=[self._around.rule])["Rules"]
-        groups = rule["Actions"][0]["ForwardConfig"]["TargetGroups"]
-        return {str(one["TargetGroupArn"]): int(one["Weight"]) for one in groups}
+        (rule,) = describe_rules(self._ask("elbv2"), RuleArns=[self._around.rule])
+        return rule.weights
 
     def _without_traffic(self) -> str:
         return next(group for group, weight in self._weights().items() if not weight)

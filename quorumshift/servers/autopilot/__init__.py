@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.schema import ConfigSource
     from quorumshift.config.settings import Settings
+    from quorumshift.domain.ecs.task_definitions import Container
     from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients
@@ -124,9 +125,7 @@ class AutopilotKind(ServerKind):
         client = AutopilotRaft(self, nodes.port, access, capabilities)
         return client, NodeApi(self.manual, fields=self.manual, blue_green=False)
 
-    def check_container(
-        self, container: Mapping[str, Any], serving: Mapping[str, Any]
-    ) -> Iterable[Finding]:
+    def check_container(self, container: Container, serving: Container) -> Iterable[Finding]:
         from quorumshift.servers.autopilot.unsafe_settings import judge_container
 
         return judge_container(self, container, serving)

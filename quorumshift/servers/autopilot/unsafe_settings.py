@@ -7,11 +7,12 @@ A ``Finding`` with a fix blocks the deployment, unless it's marked ``unsure``.
 """
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from quorumshift.domain.cluster.policy import Finding
+from quorumshift.domain.ecs.task_definitions import Container
 from quorumshift.domain.text import comma_list
 from quorumshift.domain.version_numbers import Version, format_version, parse_version
 
@@ -44,7 +45,7 @@ def are_too_far_apart(version: Version, other: Version) -> bool:
 
 
 def judge_container(
-    kind: AutopilotKind, container: Mapping[str, Any], serving: Mapping[str, Any]
+    kind: AutopilotKind, container: Container, serving: Container
 ) -> Iterator[Finding]:
     """Check a container definition for an unsupported version change, and for bootstrap options
     that could start a separate cluster. Files inside the image can't be checked.
@@ -55,12 +56,8 @@ def judge_container(
         yield _check_version_change(
             kind, version, _parse_official_version(kind, serving) or version
         )
-    variables = (
-        f"{variable['name']}={variable.get('value')}"
-        for variable in container.get("environment") or ()
-    )
-    command = " ".join((*(container.get("entryPoint") or ()), *(container.get("command") or ())))
-    text = " ".join((command, *variables))
+    variables = (f"{name}={value}" for name, value in container.environment.items())
+    text = " ".join((container.command, *variables))
     if single_node_option := _SINGLE_NODE_OPTION.search(text):
         fix = f"remove that option, and {_EXPECT_ALL}"
         yield Finding(
@@ -74,10 +71,10 @@ def judge_container(
         )
 
 
-def _parse_official_version(kind: AutopilotKind, container: Mapping[str, Any]) -> Version:
+def _parse_official_version(kind: AutopilotKind, container: Container) -> Version:
     """Return the version in an official image's tag. Other images may have their own numbering."""
     official = rf"(?:(?:.*/)?(?:hashicorp|library)/)?{kind.name}:(.+)"
-    match = re.fullmatch(official, container.get("image") or "")
+    match = re.fullmatch(official, container.image)
     return parse_version(match[1]) if match else ()
 
 

@@ -4,8 +4,8 @@ There's no member list: each task is a node, and only reports whether it's ready
 that it never has two nodes down, but can't observe a quorum or the data's replicas.
 """
 
-from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
 
 from quorumshift.domain.cluster.policy import Capabilities, Finding
 from quorumshift.servers.base import ServerKind
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
     from quorumshift.doctor.checks import Group
+    from quorumshift.domain.ecs.task_definitions import Container, Definition
     from quorumshift.domain.handover.steps import StepKind
     from quorumshift.domain.upgrades import IrreversibleUpgrades
     from quorumshift.ports.raft import RaftControl
@@ -76,7 +77,7 @@ class Declared(ServerKind):
 
         return keeps_shards_in_place(settings.raft_options)
 
-    def find_data_directories(self, container: Mapping[str, Any]) -> tuple[str, ...]:
+    def find_data_directories(self, container: Container) -> tuple[str, ...]:
         from quorumshift.servers.declared.shards import find_data_directories
 
         return find_data_directories(container)
@@ -97,7 +98,7 @@ class Declared(ServerKind):
         return bool(settings.raft_options.empty_disk)
 
     def check_task_definition(
-        self, settings: Settings, definition: Mapping[str, Any]
+        self, settings: Settings, definition: Definition
     ) -> Iterable[Finding]:
         """Check that each declared container has a health check, and that the preset is up to date.
 
@@ -107,17 +108,14 @@ class Declared(ServerKind):
         from quorumshift.servers.declared.upgrades import why_outdated
 
         declaration = settings.raft_options
-        containers = definition.get("containerDefinitions") or ()
         risks = {
             "ready": "the guard cannot verify that a new node has caught up",
             "spare": "the guard cannot verify that a node is safe to stop",
             "leader": "the leader may not be replaced last",
         }
         for check_name, name in declaration.containers.items():
-            if any(
-                container["name"] == name and container.get("healthCheck")
-                for container in containers
-            ):
+            container = definition.find_container(name)
+            if container and container.health_command:
                 yield Finding(check_name, f"the {name} container has a health check")
             else:
                 problem = (
@@ -128,8 +126,9 @@ class Declared(ServerKind):
                     "add the container definition that `quorumshift doctor` prints, or fix "
                     f"raft.declared.{check_name}_container"
                 )
-                is_absent = all(container["name"] != name for container in containers)
-                yield Finding(check_name, problem, fix, unsure=check_name != "ready" and is_absent)
+                yield Finding(
+                    check_name, problem, fix, unsure=check_name != "ready" and not container
+                )
         if outdated_reason := why_outdated(declaration):
             fix = (
                 f"run `quorumshift init --server {declaration.server} --config preset.toml`, copy "

@@ -55,7 +55,7 @@ def check_containers(checks: Checklist, expected: Expected, facts: Facts, _: Pen
     outdated, and print the container definitions to use."""
     raft = expected.raft
     definition = facts[read_definition].value
-    deployed = definition.find_deployed_container(expected) if definition else None
+    deployed = definition.find_container(*expected.containers) if definition else None
     if not (definition and deployed):
         return
     health_checked = {
@@ -79,7 +79,7 @@ def check_containers(checks: Checklist, expected: Expected, facts: Facts, _: Pen
         problem = f"the {name} container is outdated: {defect}"
         action = "replace it in each task definition, and deploy"
     recipe = load_sidecar_recipe(raft.options.server)
-    server = definition.find_server_container([raft.port], fallback_name="") or deployed
+    server = definition.find_container(ports=[raft.port]) or deployed
     sidecars = Sidecars(recipe, raft, expected.service.desired_count, definition, server)
     fix = [action, recipe.note]
     if any(getattr(recipe, check_name) == PLACEHOLDER_COMMAND for check_name in missing):

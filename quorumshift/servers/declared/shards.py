@@ -4,10 +4,8 @@ With volumes, the presets let a node restart although it has an index's only cop
 own copies of a preset, so the stricter check is built in.
 """
 
-from collections.abc import Mapping
-from typing import Any
-
-from quorumshift.servers.containers import read_option, read_variables, split_paths
+from quorumshift.domain.ecs.task_definitions import Container
+from quorumshift.servers.containers import read_option, split_paths
 from quorumshift.servers.declared.config import Declaration
 
 HAS_NO_ONLY_COPY = (
@@ -30,8 +28,8 @@ def keeps_shards_in_place(declaration: Declaration) -> bool:
     )
 
 
-def find_data_directories(container: Mapping[str, Any]) -> tuple[str, ...]:
+def find_data_directories(container: Container) -> tuple[str, ...]:
     """Return ``path.data``, in any of the forms that the official images accept."""
-    variables = read_variables(container)
+    variables = container.environment
     variable = variables.get("path.data") or variables.get("ES_SETTING_PATH_DATA", "")
     return split_paths(read_option(container, r"-E ?path\.data") or variable)

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from types import ModuleType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from quorumshift.domain.cluster.policy import Capabilities, Finding
 from quorumshift.domain.errors import InvalidRequest
@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.launcher_checks import LauncherChecks
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
+    from quorumshift.domain.ecs.task_definitions import Container
     from quorumshift.domain.outage_risks import Outage
     from quorumshift.domain.upgrades import IrreversibleUpgrades
     from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
@@ -51,9 +52,7 @@ class Etcd(ServerKind):
 
         return UPGRADES
 
-    def check_upgrade(
-        self, container: Mapping[str, Any], serving: Mapping[str, Any]
-    ) -> Iterable[Finding]:
+    def check_upgrade(self, container: Container, serving: Container) -> Iterable[Finding]:
         from quorumshift.servers.etcd.upgrades import check_upgrade
 
         return check_upgrade(container, serving)

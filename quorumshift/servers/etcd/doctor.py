@@ -10,6 +10,7 @@ import json
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from quorumshift.adapters.aws.load_balancer import describe_target_groups
 from quorumshift.config.secure import SecureNames
 from quorumshift.doctor import traffic
 from quorumshift.doctor.checks import Checklist, PendingStacks, because, check
@@ -49,27 +50,14 @@ def read_own_target_checks(aws: Aws) -> tuple[TargetCheck, ...]:
     service = aws[read_service].value
     if aws.expected.is_blue_green or service is None:
         return ()
-    ports = {
-        balancer["targetGroupArn"]: balancer["containerPort"]
-        for balancer in service.described.get("loadBalancers") or ()
-        if balancer.get("targetGroupArn")
-    }
+    ports = {target.group: target.port for target in service.targets if target.group}
     if not ports:
         return ()
-    groups = aws("elbv2").describe_target_groups(TargetGroupArns=[*ports])["TargetGroups"]
     return tuple(
-        TargetCheck(
-            group["TargetGroupName"],
-            _resolve_port(group["HealthCheckPort"], ports[group["TargetGroupArn"]]),
-            group["HealthCheckPath"],
-        )
-        for group in groups
-        if group.get("HealthCheckPath")  # a TCP check has none
+        TargetCheck(group.name, group.health_port or ports[group.arn], group.health_path)
+        for group in describe_target_groups(aws("elbv2"), TargetGroupArns=[*ports])
+        if group.health_path  # a TCP check has none
     )
-
-
-def _resolve_port(health_port: str, traffic_port: int) -> int:
-    return int(health_port) if health_port.isdigit() else traffic_port
 
 
 @check("voters")
@@ -119,7 +107,7 @@ def _list_target_checks(expected: Expected, facts: Facts) -> Iterator[TargetChec
     yield from facts[read_own_target_checks].value or ()
     for group in facts[traffic.read_targets].value or ():
         if group.protocol != "GRPC":
-            port = _resolve_port(group.health_port, expected.service.port)
+            port = group.health_port or expected.service.port
             yield TargetCheck(group.name, port, group.health_path)
 
 

@@ -3,8 +3,8 @@
 import re
 import shlex
 from collections.abc import Mapping
-from typing import Any
 
+from quorumshift.domain.ecs.task_definitions import Container, parse_container
 from quorumshift.domain.recovery.quorum_recovery import ManualStep
 from quorumshift.servers.etcd.restored_revisions import LONG_REVISIONS, choose_revision_bump
 from quorumshift.servers.restore import SNAPSHOT_FILE, RestoreTarget
@@ -36,7 +36,7 @@ def steps(target: RestoreTarget) -> list[ManualStep]:
         )
         return [
             _CHECK_TOOL,
-            ManualStep(text, _build_restore_commands({}, target)),
+            ManualStep(text, _build_restore_commands(Container(), target)),
             _RESTART_CLIENTS,
         ]
     restore_steps = (
@@ -45,14 +45,14 @@ def steps(target: RestoreTarget) -> list[ManualStep]:
             f"root in the directory that contains {SNAPSHOT_FILE}. "
             "The command moves the old data aside. "
             "Continue only if it succeeds.",
-            _build_restore_commands(container, target),
+            _build_restore_commands(parse_container(container), target),
         )
         for service, container in target.containers.items()
     )
     return [_CHECK_TOOL, target.stop, *restore_steps, target.start, _RESTART_CLIENTS]
 
 
-def _build_restore_commands(container: Mapping[str, Any], target: RestoreTarget) -> tuple[str, ...]:
+def _build_restore_commands(container: Container, target: RestoreTarget) -> tuple[str, ...]:
     """Return one chain of commands, which moves nothing unless the restore has worked. The data
     directory itself stays, because it may be the mount point.
 
@@ -93,15 +93,13 @@ def _format_revision_bump(now: float) -> str:
     )
 
 
-def _read_etcd_options(container: Mapping[str, Any]) -> dict[str, str]:
+def _read_etcd_options(container: Container) -> dict[str, str]:
     """Return the restore-related etcd options that the container sets through flags or variables.
     An option that comes from a secret has an empty value."""
-    entries = (*container.get("environment", ()), *container.get("secrets", ()))
-    variables = {entry["name"]: entry.get("value", "") for entry in entries}
-    command_line = " ".join((*container.get("entryPoint", ()), *container.get("command", ())))
+    variables = {**container.environment, **dict.fromkeys(container.secrets, "")}
     options = {}
     for option in (*_IDENTITY, _DATA, _WAL):
-        if flag := re.search(rf"(?<!\S)--?{option}[=\s]+([^\s;]+)", command_line):
+        if flag := re.search(rf"(?<!\S)--?{option}[=\s]+([^\s;]+)", container.command):
             options[option] = flag[1].strip("'\"")
         elif _to_variable_name(option) in variables:
             options[option] = variables[_to_variable_name(option)]

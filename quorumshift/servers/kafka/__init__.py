@@ -8,7 +8,7 @@ it treats a declared server's: the adapter reports whether it is ready, and whet
 """
 
 from collections.abc import Collection, Iterable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from quorumshift.domain.cluster.policy import Capabilities, Finding
 from quorumshift.domain.errors import InvalidRequest
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
     from quorumshift.doctor.checks import Group
+    from quorumshift.domain.ecs.task_definitions import Container
     from quorumshift.ports.raft import RaftControl
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients
@@ -47,7 +48,7 @@ class Kafka(ServerKind):
     def checks_replacements(self, settings: Settings) -> bool:
         return True
 
-    def find_data_directories(self, container: Mapping[str, Any]) -> tuple[str, ...]:
+    def find_data_directories(self, container: Container) -> tuple[str, ...]:
         from quorumshift.servers.kafka.revisions import find_log_dirs
 
         return find_log_dirs(container)
@@ -88,12 +89,11 @@ class Kafka(ServerKind):
 
         return "broker" not in read_settings(environment).get("PROCESS_ROLES", "")
 
-    def has_alternative_to_volume(self, container: Mapping[str, Any]) -> bool:
+    def has_alternative_to_volume(self, container: Container) -> bool:
         """Whether the node is only a broker, which can use ``raft.kafka.empty_disk`` instead."""
-        from quorumshift.servers.containers import read_variables
         from quorumshift.servers.kafka.revisions import read_settings
 
-        return read_settings(read_variables(container)).get("PROCESS_ROLES") == "broker"
+        return read_settings(container.environment).get("PROCESS_ROLES") == "broker"
 
     def replaces_preset(self, tasks: int, variables: Collection[str]) -> bool:
         """Whether to use this dialect instead of the Kafka preset. The dialect needs one task per
@@ -104,7 +104,7 @@ class Kafka(ServerKind):
         return bool(settings.raft_options.empty_disk)
 
     def check_static_node(
-        self, settings: Settings, container: Mapping[str, Any], volumes: Collection[str]
+        self, settings: Settings, container: Container, volumes: Collection[str]
     ) -> Iterable[Finding]:
         from quorumshift.servers.kafka.revisions import check_container
 

@@ -5,12 +5,13 @@ A ``Finding`` with a fix blocks the deployment, unless it's marked ``unsure``.
 
 import re
 from collections.abc import Collection, Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from quorumshift.config.keys import TLS_OFF
 from quorumshift.domain.cluster.policy import Finding
 from quorumshift.domain.cluster.storage import is_on_volume
-from quorumshift.servers.containers import read_variables, split_paths
+from quorumshift.domain.ecs.task_definitions import Container
+from quorumshift.servers.containers import split_paths
 from quorumshift.servers.kafka.config import PAGE
 
 if TYPE_CHECKING:
@@ -26,10 +27,10 @@ def read_settings(environment: Mapping[str, str]) -> dict[str, str]:
     }
 
 
-def find_log_dirs(container: Mapping[str, Any]) -> tuple[str, ...]:
+def find_log_dirs(container: Container) -> tuple[str, ...]:
     """Return the directories that a container definition sets for the partitions."""
-    variables = read_variables(container)
-    image = container.get("image", "")
+    variables = container.environment
+    image = container.image
     prefixes = ["KAFKA_CFG_", "KAFKA_"]
     # After a change of image, a variable that the new one ignores may be left over.
     if "bitnami" in image:
@@ -41,11 +42,11 @@ def find_log_dirs(container: Mapping[str, Any]) -> tuple[str, ...]:
 
 
 def check_container(
-    settings: Settings, container: Mapping[str, Any], volumes: Collection[str]
+    settings: Settings, container: Container, volumes: Collection[str]
 ) -> Iterator[Finding]:
     """Yield the problems with a container's storage and listener settings. ``volumes`` are its
     persistent mount points."""
-    kafka_settings = read_settings(read_variables(container))
+    kafka_settings = read_settings(container.environment)
     yield from _check_storage(kafka_settings, volumes, empty_disk=settings.raft_options.empty_disk)
     yield from _check_listener(kafka_settings, settings)
 

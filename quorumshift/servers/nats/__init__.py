@@ -1,8 +1,8 @@
 """NATS JetStream 2.9.10 and later, unmodified."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from types import ModuleType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from quorumshift.domain.cluster.policy import Capabilities, Finding, Policy
 from quorumshift.domain.errors import InvalidRequest
@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.access import Access
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
+    from quorumshift.domain.ecs.task_definitions import Container
     from quorumshift.domain.outage_risks import Outage
     from quorumshift.ports.raft import CheckedRaft, RaftControl
     from quorumshift.probe.nodes import Nodes
@@ -44,11 +45,11 @@ class Nats(ServerKind):
         """Only with static membership, where a replacement must find the old task's files."""
         return not settings.manages_members
 
-    def find_data_directories(self, container: Mapping[str, Any]) -> tuple[str, ...]:
-        from quorumshift.servers.containers import read_option, read_variables
+    def find_data_directories(self, container: Container) -> tuple[str, ...]:
+        from quorumshift.servers.containers import read_option
 
         option = read_option(container, "--?sd|--?store_dir")
-        directory = option or read_variables(container).get("DATA_DIR")  # as in the starter image
+        directory = option or container.environment.get("DATA_DIR")  # as in the starter image
         return (directory,) if directory else ()
 
     # Provisioning
@@ -96,9 +97,7 @@ class Nats(ServerKind):
         raft = NatsRaft(client, trailing, managed=True, known=nodes.addresses)
         return raft, NodeApi(self.manual, fields=self.manual, blue_green=False)
 
-    def check_container(
-        self, container: Mapping[str, Any], serving: Mapping[str, Any]
-    ) -> Iterable[Finding]:
+    def check_container(self, container: Container, serving: Container) -> Iterable[Finding]:
         from quorumshift.servers.nats.versions import check_image_change
 
         return check_image_change(container, serving)

@@ -27,11 +27,10 @@ def check_containers(checks: Checklist, expected: Expected, facts: Facts, _: Pen
                 "quorum is lost. ECS then stops the tasks even if they are locked",
                 f"deploy a revision whose health check requests {SAFE_PATH}",
             )
-    for container in definition.described.get("containerDefinitions") or ():
-        command = " ".join((*container.get("entryPoint", ()), *container.get("command", ())))
-        ports = {mapping.get("containerPort") for mapping in container.get("portMappings") or ()}
-        managed = expected.configuration.membership != STATIC
-        if managed and expected.raft.port in ports and _FIXED_NAME.search(command):
+    if expected.configuration.membership == STATIC:
+        return
+    for container in definition.containers:
+        if expected.raft.port in container.ports and _FIXED_NAME.search(container.command):
             checks.fail(
                 "server name",
                 "the container command gives every task the same server name, but a removed "

@@ -4,10 +4,10 @@ A ``Finding`` with a fix blocks the deployment, unless it's marked ``unsure``.
 """
 
 import re
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Iterator
 
 from quorumshift.domain.cluster.policy import Finding
+from quorumshift.domain.ecs.task_definitions import Container
 from quorumshift.domain.version_numbers import Version, format_version, parse_version
 
 OLDEST = (2, 9, 10)
@@ -51,17 +51,17 @@ def _is_older(version: Version, other: Version) -> bool:
     return version < other[: len(version) or None]
 
 
-def check_image_change(
-    container: Mapping[str, Any], serving: Mapping[str, Any]
-) -> Iterator[Finding]:
+def check_image_change(container: Container, serving: Container) -> Iterator[Finding]:
     """Check the version change from the ``serving`` container definition to the new one. Only the
     official image is checked, because other images' tags needn't be NATS versions."""
-    tags = (_OFFICIAL.match(definition.get("image", "")) for definition in (container, serving))
+    tags = (_OFFICIAL.match(definition.image) for definition in (container, serving))
     new, old = (parse_version(tag[1]) if tag else () for tag in tags)
     if new and is_too_old(new):
         yield Finding("version", format_version(new), f"deploy {format_version(OLDEST)} or later")
     elif new and old:
-        yield _check_version_change(old, new, on_volume=bool(container.get("mountPoints")))
+        yield _check_version_change(
+            old, new, on_volume=bool(container.described.get("mountPoints"))
+        )
 
 
 def _check_version_change(old: Version, new: Version, *, on_volume: bool) -> Finding:

@@ -1,7 +1,7 @@
 """HashiCorp Vault with integrated storage, unmodified, in the community edition."""
 
-from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
 
 from quorumshift.domain.cluster.policy import Capabilities, Finding
 from quorumshift.servers.base import NodeApi, ServerKind
@@ -11,6 +11,7 @@ if TYPE_CHECKING:
 
     from quorumshift.adapters.access import Access
     from quorumshift.config.settings import Settings
+    from quorumshift.domain.ecs.task_definitions import Container
     from quorumshift.domain.upgrades import IrreversibleUpgrades
     from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes
@@ -76,9 +77,7 @@ class Vault(ServerKind):
             self.manual, fields=self.manual, blue_green=False, aimed_transfer=False
         )
 
-    def check_container(
-        self, container: Mapping[str, Any], serving: Mapping[str, Any]
-    ) -> Iterable[Finding]:
+    def check_container(self, container: Container, serving: Container) -> Iterable[Finding]:
         from quorumshift.servers.vault.unsafe_settings import check_container
 
         return check_container(container, serving)

@@ -7,14 +7,13 @@ A ``Finding`` with a fix blocks the deployment, unless it's marked ``unsure``.
 """
 
 import re
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Iterator
 
 from quorumshift.domain.cluster.policy import Finding
+from quorumshift.domain.ecs.task_definitions import Container
 from quorumshift.domain.version_numbers import parse_version
 from quorumshift.servers.vault.versions import SUPPORTED, is_older, is_supported
 
-Json = Mapping[str, Any]
 _OFFICIAL = re.compile(r"(?:^|/)hashicorp/vault:([^@]+)")
 _REDACTS_VERSION = re.compile(r"redact_version\W+true")
 _HEALTH = re.compile(r"sys/health\S*")
@@ -26,7 +25,7 @@ _FAILS_WITHOUT_PARAMETER = {
 """Maps a parameter of ``sys/health`` to when the health check fails without it."""
 
 
-def check_container(container: Json, serving: Json) -> Iterator[Finding]:
+def check_container(container: Container, serving: Container) -> Iterator[Finding]:
     """Yield the problems with a container's version, command, configuration and health check.
     ``serving`` is the container definition that it replaces."""
     version, old_version = _parse_official_version(container), _parse_official_version(serving)
@@ -38,34 +37,29 @@ def check_container(container: Json, serving: Json) -> Iterator[Finding]:
             "restore a snapshot into a new cluster (docs/servers/vault.md)"
         )
         yield Finding("version", f"Vault {version} would replace {old_version}", fix)
-    command = container.get("command") or ()
+    command = container.described.get("command") or ()
     # The official image, the only one with a known version, runs a dev server by default.
-    if "-dev" in command or (version and not command and not container.get("entryPoint")):
+    if "-dev" in command or (version and not container.command):
         problem = "the container starts a dev server, which keeps its data only in memory"
         yield Finding("command", problem, 'set the command to ["server"]')
-    variables = {
-        variable["name"]: variable.get("value", "")
-        for variable in container.get("environment") or ()
-    }
-    if "retry_join" in variables.get("VAULT_LOCAL_CONFIG", ""):
+    configuration = container.environment.get("VAULT_LOCAL_CONFIG", "")
+    if "retry_join" in configuration:
         fix = (
             "remove retry_join if you use managed membership, because a node that joins "
             "automatically becomes a voter before its version is checked"
         )
         yield Finding("retry_join", "set in VAULT_LOCAL_CONFIG", fix, unsure=True)
-    if _REDACTS_VERSION.search(variables.get("VAULT_LOCAL_CONFIG", "")):
+    if _REDACTS_VERSION.search(configuration):
         fix = (
             "do not set redact_version on the raft.port listener, because a node that hides its "
             "version counts as unhealthy"
         )
         yield Finding("redact_version", "set in VAULT_LOCAL_CONFIG", fix, unsure=True)
-    yield from _check_health_command(
-        " ".join((container.get("healthCheck") or {}).get("command") or ())
-    )
+    yield from _check_health_command(container.health_command)
 
 
-def _parse_official_version(container: Json) -> str:
-    match = _OFFICIAL.search(container.get("image", ""))
+def _parse_official_version(container: Container) -> str:
+    match = _OFFICIAL.search(container.image)
     return match[1] if match and parse_version(match[1]) else ""
 
 

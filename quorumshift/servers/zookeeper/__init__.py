@@ -1,7 +1,7 @@
 """Apache ZooKeeper 3.5 and later, unmodified. Its protocol is Zab, which has Raft's quorums."""
 
-from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
 
 from quorumshift.config.keys import STATIC
 from quorumshift.domain.cluster.policy import Capabilities, Finding
@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.access import Access
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
+    from quorumshift.domain.ecs.task_definitions import Container
     from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients
@@ -66,9 +67,7 @@ class ZooKeeper(ServerKind):
     variables = ("ZOO_MY_ID", "ZOO_SERVERS", "ZOOKEEPER_SERVER")
     has_raft_check = True
 
-    def check_container(
-        self, container: Mapping[str, Any], serving: Mapping[str, Any]
-    ) -> Iterable[Finding]:
+    def check_container(self, container: Container, serving: Container) -> Iterable[Finding]:
         from quorumshift.servers.zookeeper.revisions import check_container
 
         return check_container(container, serving)

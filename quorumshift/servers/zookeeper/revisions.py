@@ -5,19 +5,17 @@ A ``Finding`` with a fix blocks the deployment, unless it's marked ``unsure``.
 
 import re
 from collections.abc import Iterator, Mapping
-from typing import Any
 
 from quorumshift.domain.cluster.policy import Finding
+from quorumshift.domain.ecs.task_definitions import Container
 from quorumshift.servers.zookeeper.config import OLDEST, SUPPORTED
-
-Container = Mapping[str, Any]
 
 
 def check_container(container: Container, serving: Container) -> Iterator[Finding]:
     """Yield the problems with a container's version, server ID, member list and health check.
     ``serving`` is the container definition that it replaces."""
     yield from _check_minor_version(_parse_minor_version(container), _parse_minor_version(serving))
-    new, old = _read_variables(container), _read_variables(serving)
+    new, old = container.environment, serving.environment
     if old.get("ZOO_MY_ID") not in (None, new.get("ZOO_MY_ID", "1")):  # the image defaults to 1
         problem = f"ZOO_MY_ID was {old['ZOO_MY_ID']} and is now {new.get('ZOO_MY_ID', 'not set')}"
         yield Finding(
@@ -31,8 +29,7 @@ def check_container(container: Container, serving: Container) -> Iterator[Findin
         )
         fix = "keep the previous list, because servers with different lists could form two quorums"
         yield Finding("member list", problem, fix)
-    command = " ".join((container.get("healthCheck") or {}).get("command") or ())
-    if re.search(r"zkServer\.sh\W+status|zkCli\.sh", command):
+    if re.search(r"zkServer\.sh\W+status|zkCli\.sh", container.health_command):
         problem = "if the quorum is lost, this check fails on every node and ECS stops all tasks"
         fix = "check the port instead, for example with `nc -z localhost 2181`"
         yield Finding("health check", problem, fix, unsure=True)
@@ -56,15 +53,8 @@ def _check_minor_version(new: int | None, old: int | None) -> Iterator[Finding]:
 
 
 def _parse_minor_version(container: Container) -> int | None:
-    match = re.search(r"(?:^|/)zookeeper:3\.(\d+)", container.get("image") or "")
+    match = re.search(r"(?:^|/)zookeeper:3\.(\d+)", container.image)
     return int(match[1]) if match else None
-
-
-def _read_variables(container: Container) -> dict[str, str]:
-    return {
-        variable["name"]: variable.get("value", "")
-        for variable in container.get("environment") or ()
-    }
 
 
 def _list_voter_ids(variables: Mapping[str, str]) -> list[str]:

@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from quorumshift.adapters.aws.client import Client
-from quorumshift.adapters.aws.listeners import ListenerReader, ListenerRoute, select_rules
+from quorumshift.adapters.aws.listeners import ListenerReader, ListenerRoute
+from quorumshift.adapters.aws.load_balancer import Rule, select_rules
 from quorumshift.domain.deployment.serving import ForwardedGroup
 from quorumshift.domain.errors import MissingResource
 from tests.adapters.aws.api import Api
@@ -56,7 +57,7 @@ def test_production_target_groups_are_read_with_weights_and_healthy_targets() ->
     healths = {"app-blue": ["healthy"], "app-green": ["unhealthy", "draining"]}
     api = Api(
         "elbv2",
-        describe_listeners={"Listeners": [{"DefaultActions": [forward]}]},
+        describe_listeners={"Listeners": [make_listener(80) | {"DefaultActions": [forward]}]},
         describe_target_health=lambda TargetGroupArn: {
             "TargetHealthDescriptions": [
                 {"Target": {"Id": f"10.0.0.{at}"}, "TargetHealth": {"State": state}}
@@ -80,8 +81,10 @@ def test_production_target_groups_are_read_with_weights_and_healthy_targets() ->
     [(False, "arn:listener-rule/app/a/1/2/3"), (True, "arn:listener/app/a/1/2")],
 )
 def test_a_default_rule_is_modified_through_its_listener(is_default, modifiable):
-    api = Api("elbv2", describe_rules={"Rules": [{"IsDefault": is_default, "Actions": []}]})
-    rule = ListenerReader(Client(lambda: api), lambda: "arn:listener-rule/app/a/1/2/3")
+    arn = "arn:listener-rule/app/a/1/2/3"
+    rules = [{"RuleArn": arn, "IsDefault": is_default, "Actions": []}]
+    api = Api("elbv2", describe_rules={"Rules": rules})
+    rule = ListenerReader(Client(lambda: api), lambda: arn)
     assert rule.read_routings({})[0].arn == modifiable
 
 
@@ -89,7 +92,7 @@ def test_a_target_group_that_no_listener_uses_is_found_through_the_service():
     target = {"Target": {"Id": "10.0.0.1"}, "TargetHealth": {"State": "unused"}}
     api = Api(
         "elbv2",
-        describe_listeners={"Listeners": [{"DefaultActions": []}]},
+        describe_listeners={"Listeners": [make_listener(80)]},
         describe_target_health={"TargetHealthDescriptions": [target]},
     )
     service = {"taskSets": [{"loadBalancers": [{"targetGroupArn": "targetgroup/green/1"}]}]}
@@ -122,7 +125,7 @@ def test_the_services_rules_are_found_by_target_group(path, of_rule, of_default,
     rule, default = (make_listener(80, **one)["DefaultActions"] for one in (of_rule, of_default))
     conditions = [{"Field": "path-pattern", "Values": [path]}]
     rules = [
-        {"Priority": "default", "IsDefault": True, "Actions": default},
-        {"Priority": "1", "Conditions": conditions, "Actions": rule},
+        Rule(default, priority="default", is_default=True),
+        Rule(rule, priority="1", conditions=conditions),
     ]
-    assert [one["Priority"] for one in select_rules(rules, ["arn:ours"])] == selected
+    assert [one.priority for one in select_rules(rules, ["arn:ours"])] == selected

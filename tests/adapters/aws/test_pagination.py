@@ -27,10 +27,8 @@ BY_NAME = "asks for what it names, which is less than a page"
 ONE_PAGE = {
     "describe_alarms": "alarms.py follows the token: two lists share it",
     "describe_images": "a list of images excludes pages (ECR, DescribeImages)",
-    "describe_listeners": BY_NAME,
     "describe_load_balancers": BY_NAME,
     "describe_repositories": BY_NAME,
-    "describe_rules": BY_NAME,
     "describe_subnets": BY_NAME,
     "describe_target_groups": BY_NAME,
     "describe_vpcs": BY_NAME,

@@ -14,56 +14,67 @@ from typing import Any
 import pytest
 
 from quorumshift import starter
+from quorumshift.adapters.aws.load_balancer import Balancer, Listener, TargetGroup
 from quorumshift.adopt.drafting import draft_running_service
 from quorumshift.adopt.obstacles import list_to_dos
-from quorumshift.adopt.running_service import (
-    RunningContainer,
-    RunningListener,
-    RunningService,
-    Safeguards,
-    short_name,
-)
+from quorumshift.adopt.running_service import RunningService, Safeguards, short_name
 from quorumshift.config import Configuration, load
+from quorumshift.domain.ecs.services import Capacity, Placement, Service, Target
+from quorumshift.domain.ecs.task_definitions import Container, Definition
 from quorumshift.names import HOOKS, Names
 
 ARN = "arn:aws:elasticloadbalancing:eu-west-1:123456789012"
 BALANCER = f"{ARN}:loadbalancer/app/orders/50dc6c495c0c9188"
 LISTENER = f"{ARN}:listener/app/orders/50dc6c495c0c9188"
 SECRET = "arn:aws:secretsmanager:eu-west-1:123456789012:secret:orders/token-a1b2c3"
+DEFINITION = Definition(
+    family="orders-server",
+    cpu=512,
+    memory=1024,
+    execution_role="arn:aws:iam::123456789012:role/starts",
+    containers=(
+        Container(
+            name="server",
+            image="123456789012.dkr.ecr.eu-west-1.amazonaws.com/shop/orders:v7",
+            ports=(8000, 2379, 2380),
+            environment={"MODE": "fast", "DB_PASSWORD": "hunter2", "DB": "postgres://a:b@c/d"},
+            secrets={"TOKEN": f"{SECRET}:token::", "KEY": "/parameter/store"},
+            stop_timeout=60,
+        ),
+    ),
+)
+OTHER_HEALTH_PORT = TargetGroup(health_path="/ready", health_port=8001)
 CODEDEPLOY_SERVICE = RunningService(
     cluster="shop",
     service="orders",
     controller="CODE_DEPLOY",
     desired=5,
-    family="orders-server",
-    cpu=512,
-    memory=1024,
-    execution_role="arn:aws:iam::123456789012:role/starts",
-    container=RunningContainer(
-        name="server",
-        port=8000,
-        image="123456789012.dkr.ecr.eu-west-1.amazonaws.com/shop/orders:v7",
-        ports=(8000, 2379, 2380),
-        environment={"MODE": "fast", "DB_PASSWORD": "hunter2", "DB": "postgres://a:b@c/d"},
-        secrets={"TOKEN": f"{SECRET}:token::", "KEY": "/parameter/store"},
-        stop_seconds=60,
-    ),
-    capacity={"FARGATE_SPOT": 1},
-    on_demand_base=3,
+    definition=DEFINITION,
+    target=Target(container="server", port=8000),
+    ecs=Service(capacity=(Capacity("FARGATE_SPOT", 1), Capacity("FARGATE", base=3))),
     vpc="vpc-0c1a5e0d2f4b6a798",
     subnets=("subnet-01f2e3d4c5b6a7980", "subnet-02f2e3d4c5b6a7980"),
     security_groups=("sg-0a1b2c3d4e5f60718",),
-    health_path="/ready",
-    health_port=8000,
-    balancer=BALANCER,
-    balancer_dns="orders-1.eu-west-1.elb.amazonaws.com",
-    balancer_groups=("sg-0b1b2c3d4e5f60718",),
+    target_group=TargetGroup(health_path="/ready", health_port=8000),
+    balancer=Balancer(
+        BALANCER,
+        dns_name="orders-1.eu-west-1.elb.amazonaws.com",
+        placement=Placement(groups=("sg-0b1b2c3d4e5f60718",)),
+    ),
     groups=(f"{ARN}:targetgroup/a/73e2d6bc24d8a067", f"{ARN}:targetgroup/b/0467ef3c8400ae65"),
-    production=RunningListener(f"{LISTENER}/f2f7dc8efc522ab2", 80),
-    test=RunningListener(f"{LISTENER}/f2f7dc8efc522ab3", 8080),
+    production=Listener(f"{LISTENER}/f2f7dc8efc522ab2", 80),
+    test=Listener(f"{LISTENER}/f2f7dc8efc522ab3", 8080),
     application="shop",
     deployment_group="orders-group",
 )
+
+
+def serve(container: Container, port: int) -> dict[str, Any]:
+    """Return the fields of a service whose only container is behind the load balancer."""
+    return {
+        "definition": replace(DEFINITION, containers=(container,)),
+        "target": Target(container=container.name, port=port),
+    }
 
 
 def load_draft(text: str, folder: Path) -> Configuration:
@@ -175,7 +186,7 @@ def test_drafting_handles_missing_listeners_one_target_group_and_many_hook_roles
 
 
 def test_a_separate_health_check_port_is_drafted_and_listed_as_a_to_do() -> None:
-    seen = replace(CODEDEPLOY_SERVICE, health_port=8001)
+    seen = replace(CODEDEPLOY_SERVICE, target_group=OTHER_HEALTH_PORT)
     assert "health_port = 8001" in draft_running_service(seen)
     assert any("the health check uses a different port" in each for each in list_to_dos(seen))
 
@@ -188,12 +199,15 @@ def test_no_secret_gets_into_a_draft() -> None:
 
 
 def test_unknown_and_invalid_settings_become_to_dos_instead_of_guesses() -> None:
-    secured = RunningListener(
-        f"{LISTENER}/f2f7dc8efc522ab2", 443, True, "arn:aws:acm:eu-west-1:1:x"
-    )
+    secured = Listener(f"{LISTENER}/f2f7dc8efc522ab2", 443, "HTTPS", "arn:aws:acm:eu-west-1:1:x")
     unseen = ("its roles could not be seen",)
     seen = replace(
-        CODEDEPLOY_SERVICE, container=None, production=secured, test=None, unseen=unseen, desired=4
+        CODEDEPLOY_SERVICE,
+        definition=replace(DEFINITION, containers=()),
+        production=secured,
+        test=None,
+        unseen=unseen,
+        desired=4,
     )
     said = " ".join(list_to_dos(seen))
     assert "its roles could not be seen" in said
@@ -237,19 +251,26 @@ def test_a_parameter_store_secret_is_listed_as_a_to_do() -> None:
 
 def test_optional_fields_of_a_running_service_default_to_empty() -> None:
     assert not RunningService("", "", "").is_ours_to_deploy
-    nothing = RunningService("", "", ""), RunningContainer("", 0), RunningListener("", 0)
-    for seen in (*nothing, Safeguards()):
-        assert {one.name for one in fields(seen) if getattr(seen, one.name)} <= {"safeguards"}
+    for seen in (RunningService("", "", ""), Safeguards()):
+        nested = {"safeguards", "ecs", "definition", "target", "target_group", "balancer"}
+        assert {one.name for one in fields(seen) if getattr(seen, one.name)} <= nested
 
 
 @pytest.mark.parametrize(
-    ("container", "known"),
-    [(None, {}), (RunningContainer("app", 80, "", (80,)), {"container": "app", "port": 80})],
+    ("containers", "known"),
+    [((), {}), ((Container("app", ports=(80,)),), {"container": "app", "port": 80})],
 )
 def test_draft_omits_the_settings_that_were_not_read_from_aws(
-    container: RunningContainer | None, known: dict[str, Any]
+    containers: tuple[Container, ...], known: dict[str, Any]
 ) -> None:
-    seen = RunningService("shop", "orders", "ECS", 3, container=container)
+    seen = RunningService(
+        "shop",
+        "orders",
+        "ECS",
+        3,
+        definition=Definition(containers=containers),
+        target=Target(container="app", port=80),
+    )
     assert tomllib.loads(draft_running_service(seen)) == {
         "format": 4,
         "environment": {"name": "prod"},
@@ -277,7 +298,7 @@ def test_environment_name_comes_from_tags_then_the_cluster_name_then_defaults_to
 ):
     described = {"tags": [{"key": key, "value": value} for key, value in tags.items()]}
     drafted = draft_running_service(
-        replace(CODEDEPLOY_SERVICE, cluster=cluster, described=described)
+        replace(CODEDEPLOY_SERVICE, cluster=cluster, ecs=Service(described=described))
     )
     assert tomllib.loads(drafted)["environment"] == {"name": name}
 
@@ -296,23 +317,28 @@ def test_every_draft_loads_with_its_environment_and_notifications_filled_in(serv
     )
 
 
-HTTPS_LISTENER = RunningListener(LISTENER, 443, True, "ours")
-WITH_SECRETS = RunningContainer("app", 8000, secrets={"A": SECRET, "B": f"{SECRET}:b"})
+HTTPS_LISTENER = Listener(LISTENER, 443, "HTTPS", "ours")
+WITH_SECRETS = serve(Container("app", secrets={"A": SECRET, "B": f"{SECRET}:b"}), 8000)
 
 
 @pytest.mark.parametrize(
     ("changed", "key", "value"),
     [
-        ({"health_port": 8001}, "service.health_port", 8001),
-        ({"grace_seconds": 90}, "service.health_grace_seconds", 90),
-        ({"cpu": 0}, "service.memory", None),  # CPU and memory are drafted only together
-        ({"memory": 0}, "service.cpu", None),
-        ({"on_demand_base": 0}, "service.on_demand_base", None),
-        ({"capacity": {"FARGATE": 1}}, "service.on_demand_base", None),  # applies only with Spot
-        ({"task_role": "runs"}, "adopt.task_role", "runs"),
-        ({"container": WITH_SECRETS}, "adopt.secrets", None),
+        ({"target_group": OTHER_HEALTH_PORT}, "service.health_port", 8001),
+        ({"ecs": Service(grace_seconds=90)}, "service.health_grace_seconds", 90),
         (
-            {"container": WITH_SECRETS, "controller": "EXTERNAL"},
+            {"definition": replace(DEFINITION, cpu=0)},
+            "service.memory",
+            None,
+        ),  # CPU and memory are drafted only together
+        ({"definition": replace(DEFINITION, memory=0)}, "service.cpu", None),
+        ({"ecs": Service(capacity=(Capacity("FARGATE_SPOT", 1),))}, "service.on_demand_base", None),
+        # The base applies only with Spot.
+        ({"ecs": Service(capacity=(Capacity("FARGATE", 1, 3),))}, "service.on_demand_base", None),
+        ({"definition": replace(DEFINITION, task_role="runs")}, "adopt.task_role", "runs"),
+        (WITH_SECRETS, "adopt.secrets", None),
+        (
+            {**WITH_SECRETS, "controller": "EXTERNAL"},
             "adopt.secrets",
             {"A": SECRET, "B": f"{SECRET}#b"},
         ),
@@ -346,7 +372,10 @@ def test_optional_keys_are_drafted_only_where_they_apply(
 
 def test_capacity_providers_are_sorted_by_name() -> None:
     text = draft_running_service(
-        replace(CODEDEPLOY_SERVICE, capacity={"FARGATE_SPOT": 3, "FARGATE": 1})
+        replace(
+            CODEDEPLOY_SERVICE,
+            ecs=Service(capacity=(Capacity("FARGATE_SPOT", 3), Capacity("FARGATE", 1))),
+        )
     )
     assert "capacity_providers = { FARGATE = 1, FARGATE_SPOT = 3 }" in text.splitlines()
 
@@ -362,12 +391,12 @@ def test_a_second_security_group_adds_a_to_do() -> None:
 def test_a_stock_etcd_behind_grpc_target_groups_is_adopted(tmp_path):
     seen = replace(
         CODEDEPLOY_SERVICE,
-        container=RunningContainer("etcd", 2379, ports=(2379, 2380)),
-        protocol="GRPC",
-        health_path="/AWS.ALB/healthcheck",
-        health_port=2379,
-        production=replace(CODEDEPLOY_SERVICE.production, port=443, secured=True),
-        test=replace(CODEDEPLOY_SERVICE.test, secured=True),
+        **serve(Container("etcd", ports=(2379, 2380)), 2379),
+        target_group=TargetGroup(
+            protocol="GRPC", health_path="/AWS.ALB/healthcheck", health_port=2379
+        ),
+        production=replace(CODEDEPLOY_SERVICE.production, port=443, protocol="HTTPS"),
+        test=replace(CODEDEPLOY_SERVICE.test, protocol="HTTPS"),
     )
     found = load_draft(draft_running_service(seen).replace("# host =", "host ="), tmp_path)
     assert (found.service.port, found.raft.port, found.load_balancer.grpc) == (2379, 2379, True)

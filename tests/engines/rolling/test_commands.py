@@ -25,6 +25,7 @@ import pytest
 
 from quorumshift import registry
 from quorumshift.cli.main import main
+from quorumshift.domain.ecs.task_definitions import parse_container
 from quorumshift_rehearsal.samples import ETCD
 from tests.crash.aws import ALARM
 from tests.crash.calls import LATENCY
@@ -457,7 +458,7 @@ def test_the_preview_refuses_a_downgrade_that_shows_in_the_tag(tmp_path):
         monkeypatch.setattr(
             registry.server_kind("etcd"),
             "check_container",
-            lambda new, old: vault({**new, "command": ["server"]}, old),
+            lambda new, old: vault(parse_container({**new.described, "command": ["server"]}), old),
         )
         allow = '[images]\nallow = ["docker.io/hashicorp/vault"]\n[raft]'
         edit_configuration(cli, monkeypatch, "[raft]", allow)

@@ -22,6 +22,7 @@ from quorumshift.adapters.connection import endpoint
 from quorumshift.adopt.drafting import draft_running_service
 from quorumshift.adopt.reading import read_running_service
 from quorumshift.config import load
+from quorumshift.domain.ecs.task_definitions import parse_definition
 from quorumshift.guard.aws.fleet import Fleet
 from quorumshift.guard.service_requirements import check_service_requirements
 from tests.crash.rolling.ecs import RollingAws
@@ -97,7 +98,9 @@ def test_host_port_settings_that_prevent_node_replacement_are_reported(
     mappings = [{"containerPort": own, "hostPort": port} for own, port in ports.items()]
     container = {"name": settings.container, "portMappings": mappings}
     found = check_service_requirements(
-        settings, service, {"networkMode": mode, "containerDefinitions": [container]}
+        settings,
+        service,
+        parse_definition({"networkMode": mode, "containerDefinitions": [container]}),
     )
     text = "; ".join(f"{one.seen}: {one.fix}" for one in found if one.name == "host ports")
     assert said in text

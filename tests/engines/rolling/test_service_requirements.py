@@ -14,6 +14,7 @@ from quorumshift.doctor.checks import CheckState, QueryResult
 from quorumshift.domain.cluster.observation import MemberListSource, RaftRole, quorum
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
+from quorumshift.domain.ecs.task_definitions import parse_definition
 from quorumshift.domain.errors import DeploymentRefused
 from quorumshift.guard.service_requirements import check_service_requirements
 from quorumshift.wiring import Wiring
@@ -29,7 +30,7 @@ MANAGED = replace(SETTINGS, engine="rolling", dialect="etcd", container="app", c
 STATIC = replace(MANAGED, services=NODES, membership="static")
 SELF_VOTING = replace(MANAGED, raft_waits_with="JOIN=off")
 """New nodes become voters automatically, because the revision doesn't set ``JOIN=off``."""
-DEFINITION = RollingAccount().definition
+DEFINITION = parse_definition(RollingAccount().definition)
 
 
 def check_percentages(settings, tasks, low, high, **service_fields):
@@ -117,7 +118,7 @@ def test_static_member_needs_a_persistent_volume_depending_on_its_dialect(
     account = RollingAccount(*NODES)
     mount_volume(definition := account.definitions["a"], volume, **how)
     _, disk = check_service_requirements(
-        replace(STATIC, dialect=dialect), account.services["a"], definition
+        replace(STATIC, dialect=dialect), account.services["a"], parse_definition(definition)
     )
     assert ("refuses" if disk.blocks_deployment else "warns" if disk.unsure else "passes") == result
 
@@ -188,3 +189,18 @@ def test_efs_is_not_recommended_for_nats():
     )
     (fix,) = (finding.fix for finding in findings if "persistent volume" in finding.fix)
     assert "EFS" not in fix
+
+
+def test_the_server_is_checked_if_it_maps_its_ports_as_a_range():
+    containers = [
+        {"name": "app", "image": "app:v1"},
+        {
+            "name": "server",
+            "image": "zookeeper:3.4",
+            "portMappings": [{"containerPortRange": "2181-3888"}],
+        },
+    ]
+    definition = parse_definition({"networkMode": "awsvpc", "containerDefinitions": containers})
+    settings = replace(STATIC, dialect="zookeeper", raft_port=2181, raft_peer_port=2888)
+    findings = check_service_requirements(settings, {"desiredCount": 1}, definition)
+    assert "the image is ZooKeeper 3.4" in [one.seen for one in findings if one.blocks_deployment]

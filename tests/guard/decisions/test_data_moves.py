@@ -14,6 +14,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.storage import Storage, StorageChange
+from quorumshift.domain.ecs.task_definitions import parse_definition
 from quorumshift.guard.decisions.replacements import list_revisions, mark_tasks
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import EarlierVersion, GuardState
@@ -38,7 +39,9 @@ def build_storage(
         "mountPoints": [{"sourceVolume": volume["name"], "containerPath": mount}],
     }
     definition = {"containerDefinitions": [container], "volumes": [volume]}
-    return read_storage(replace(SETTINGS, dialect=dialect, container="app"), definition)
+    return read_storage(
+        replace(SETTINGS, dialect=dialect, container="app"), parse_definition(definition)
+    )
 
 
 WITH_LOG_DIRS = {"KAFKA_LOG_DIRS": "/data/log"}

@@ -10,6 +10,7 @@ import pytest
 
 from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.domain.cluster.observation import MemberListSource
+from quorumshift.domain.ecs.task_definitions import parse_container
 from quorumshift.domain.errors import Transient
 from quorumshift.servers.autopilot.control import AutopilotRaft, AutopilotSnapshots
 from quorumshift.servers.consul import KIND as CONSUL
@@ -22,7 +23,9 @@ def list_verdicts(container, serving=None):
 
     Return "refused" for each finding that blocks the deployment, and "unsure" for each warning.
     """
-    findings = CONSUL.check_container(container, serving or container)
+    findings = CONSUL.check_container(
+        parse_container(container), parse_container(serving or container)
+    )
     return [
         "refused" if finding.blocks_deployment else "unsure" for finding in findings if finding.fix
     ]

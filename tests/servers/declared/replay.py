@@ -19,6 +19,7 @@ from types import SimpleNamespace
 from quorumshift.adapters.access import Access
 from quorumshift.adopt import presets
 from quorumshift.doctor.sidecars import Sidecars
+from quorumshift.domain.ecs.task_definitions import Container, Definition
 from quorumshift.servers.declared import KIND
 from quorumshift.servers.declared.config import CHECK_KEYS, QUERY_KEYS, Declaration
 from quorumshift.servers.declared.control import CallResult, DeclaredNodes
@@ -132,9 +133,8 @@ def list_checks():
 def build_sidecar(preset, name):
     """Return the container definition that ``doctor`` prints for a cluster of three nodes."""
     raft = SimpleNamespace(port=1, peer_port=2, options=load_declaration(preset))
-    server = SimpleNamespace(name="app", environment={}, secrets={})
-    described = {"containerDefinitions": [{"name": "app"}]}
-    definition = SimpleNamespace(described=described, network_mode="awsvpc")
+    server = Container("app")
+    definition = Definition(containers=(server,), network_mode="awsvpc")
     return Sidecars(load_sidecar_recipe(preset), raft, 3, definition, server).build_container(
         name, name
     )

@@ -2,6 +2,7 @@
 
 import pytest
 
+from quorumshift.domain.ecs.task_definitions import Container, parse_container
 from quorumshift.servers.etcd.upgrades import check_upgrade
 
 OFFICIAL = "quay.io/coreos/etcd"
@@ -9,7 +10,7 @@ CORRUPT_CHECK = "ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK"
 
 
 def check(old, new, **settings):
-    return list(check_upgrade({"image": new, **settings}, {"image": old}))
+    return list(check_upgrade(parse_container({"image": new, **settings}), Container(image=old)))
 
 
 @pytest.mark.parametrize(
@@ -39,7 +40,9 @@ def test_only_an_upgrade_that_skips_a_minor_version_is_refused(old, new, is_refu
     ],
 )
 def test_an_experimental_variable_is_named_with_its_replacement(old, new, is_refused, source):
-    (finding,) = check(old, new, **{source: [{"name": CORRUPT_CHECK}, {"name": "ETCD_DEBUG"}]})
+    key = "valueFrom" if source == "secrets" else "value"
+    variables = [{"name": name, key: "true"} for name in (CORRUPT_CHECK, "ETCD_DEBUG")]
+    (finding,) = check(old, new, **{source: variables})
     assert f"replace {CORRUPT_CHECK} with InitialCorruptCheck=true" in finding.fix
     assert "ETCD_DEBUG" not in finding.fix
     assert finding.blocks_deployment is is_refused

@@ -2,6 +2,7 @@
 
 import pytest
 
+from quorumshift.domain.ecs.task_definitions import parse_container
 from quorumshift.servers.kafka import KIND
 
 
@@ -31,4 +32,4 @@ def test_the_ports_come_from_listeners_that_all_nodes_have(listeners, port, peer
 def test_a_broker_needs_its_port_and_a_controller_needs_its_volume(roles):
     container = {"environment": [{"name": "KAFKA_PROCESS_ROLES", "value": roles}]}
     assert KIND.may_use_only_peer_port({"KAFKA_PROCESS_ROLES": roles}) == (roles == "controller")
-    assert KIND.has_alternative_to_volume(container) == (roles == "broker")
+    assert KIND.has_alternative_to_volume(parse_container(container)) == (roles == "broker")

@@ -9,7 +9,8 @@ from quorumshift import starter
 from quorumshift.config import load
 from quorumshift.doctor.checks import Checklist, CheckState
 from quorumshift.doctor.queries import QueryResult
-from quorumshift.doctor.service import Container, Definition, read_definition
+from quorumshift.doctor.service import read_definition
+from quorumshift.domain.ecs.task_definitions import Container, Definition, parse_definition
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.servers.nats.doctor import check_containers
 from tests.config.files import ROOT
@@ -56,9 +57,21 @@ def test_settings_that_nats_cannot_support_are_rejected(file, changed, says):
 def test_doctor_fails_on_an_unsuitable_health_check_or_a_fixed_server_name(
     file, health, command, fails
 ):
-    container = Container("nats", "nats", frozenset({4222}), None, {}, {}, health_command=health)
-    described = {"command": command.split(), "portMappings": [{"containerPort": 4222}]}
-    definition = Definition("", (container,), "", "", "", {"containerDefinitions": [described]})
+    container = Container("nats", "nats", (4222,), command=command, health_command=health)
+    definition = Definition(containers=(container,))
     checks, expected = Checklist("voters"), replace(EXPECTED, configuration=load(file))
     check_containers.run(checks, expected, {read_definition: QueryResult(definition)}, None)
     assert [one.name for one in checks.group().checks if one.state is CheckState.FAIL] == fails
+
+
+def test_doctor_fails_on_a_fixed_server_name_if_the_ports_are_mapped_as_a_range(file):
+    container = {
+        "name": "nats",
+        "image": "nats",
+        "command": ["--name", "nats-1"],
+        "portMappings": [{"containerPortRange": "4222-4223"}],
+    }
+    definition = parse_definition({"containerDefinitions": [container]})
+    checks, expected = Checklist("voters"), replace(EXPECTED, configuration=load(file))
+    check_containers.run(checks, expected, {read_definition: QueryResult(definition)}, None)
+    assert [one.name for one in checks.group().checks] == ["server name"]

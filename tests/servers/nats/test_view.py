@@ -13,6 +13,7 @@ import pytest
 from quorumshift.domain.cluster.data_loss import protect_data
 from quorumshift.domain.cluster.observation import Colour, MemberListSource, Task
 from quorumshift.domain.cluster.storage import Storage, StorageChange
+from quorumshift.domain.ecs.task_definitions import Container, parse_container
 from quorumshift.servers.nats import KIND
 from quorumshift.servers.nats.replies import (
     ConsumerProgress,
@@ -177,7 +178,7 @@ def test_old_version_mixed_clusters_or_unclustered_jetstream_is_unsupported(chan
 )
 def test_image_version_change_is_accepted_warned_about_or_refused(old, new, volume, verdict):
     container = {"image": f"public.ecr.aws/docker/library/nats:{new}", "mountPoints": [{}] * volume}
-    found = KIND.check_container(container, {"image": f"nats:{old}"})
+    found = KIND.check_container(parse_container(container), Container(image=f"nats:{old}"))
     said = ["refuses" if one.blocks_deployment else "warns" if one.fix else "ok" for one in found]
     assert (said or ["unknown"]) == [verdict]
 

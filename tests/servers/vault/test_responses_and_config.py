@@ -17,6 +17,7 @@ from quorumshift import starter
 from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.config import load
 from quorumshift.domain.cluster.observation import MemberListSource
+from quorumshift.domain.ecs.task_definitions import parse_container
 from quorumshift.domain.errors import InvalidConfiguration, Transient
 from quorumshift.servers.vault import KIND
 from quorumshift.servers.vault.client import RAFT, VaultClient
@@ -279,7 +280,9 @@ def test_container_check_blocks_downgrades_and_dev_mode_and_warns_about_risky_se
     container, seen, refuses
 ):
     """``seen`` is text from the expected finding, or empty if there must be none."""
-    found = list(KIND.check_container(container, make_container("1.21.4")))
+    found = list(
+        KIND.check_container(parse_container(container), parse_container(make_container("1.21.4")))
+    )
     assert [(seen in one.seen, one.blocks_deployment) for one in found] == (
         [(True, refuses)] if seen else []
     )

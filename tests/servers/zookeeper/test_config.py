@@ -4,6 +4,7 @@ import pytest
 
 from quorumshift import starter
 from quorumshift.config.reading import load
+from quorumshift.domain.ecs.task_definitions import parse_container
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.servers.zookeeper import KIND
 from tests.engines.rolling.accounts import RollingAccount
@@ -38,7 +39,7 @@ def test_container_check_reports_risky_versions_ids_server_lists_and_health_chec
     if there must be none."""
     found = [
         (seen in one.seen, one.blocks_deployment)
-        for one in KIND.check_container(new, make_container())
+        for one in KIND.check_container(parse_container(new), parse_container(make_container()))
     ]
     assert found == [(True, refuses)] * bool(seen)
 

@@ -5,7 +5,7 @@ from typing import Any, Protocol
 from awsstage.codedeploy.models import ACTIVE_STATUSES as RUNS_IN_CODEDEPLOY
 from awsstage.core.world import World
 from awsstage.ecs.deployments.models import ENDED, IN_PROGRESS, PENDING
-from quorumshift.adapters.aws.listeners import group_name
+from quorumshift.adapters.aws.load_balancer import group_name
 from quorumshift.config import Configuration
 from quorumshift.names import Names
 from quorumshift_rehearsal import ECS

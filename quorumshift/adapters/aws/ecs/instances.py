@@ -8,7 +8,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from quorumshift.adapters.aws.client import chunks, paginate
+from quorumshift.adapters.aws.client import EcsClient, chunks, paginate
+from quorumshift.adapters.aws.ecs.reader import describe_tasks, list_task_arns
 from quorumshift.domain.errors import Transient
 
 Json = Mapping[str, Any]
@@ -31,7 +32,7 @@ class EcsInstances:
     """Looks up one cluster's container instances, and caches them because their addresses never
     change."""
 
-    def __init__(self, ecs: Any, ec2: Any, cluster: str) -> None:
+    def __init__(self, ecs: EcsClient, ec2: Any, cluster: str) -> None:
         self._ecs, self._ec2, self._cluster = ecs, ec2, cluster
         self._known: dict[str, Instance | None] = {}
 
@@ -63,10 +64,8 @@ class EcsInstances:
 
     def list_for_service(self, service: str) -> list[Instance]:
         """Return the instances that run the service's first 100 tasks."""
-        arguments: dict[str, Any] = {"cluster": self._cluster}
-        all_arns = paginate(self._ecs.list_tasks, "taskArns", serviceName=service, **arguments)
-        arns = list(all_arns)[:_MAX_ARNS_PER_CALL]
-        tasks = self._ecs.describe_tasks(tasks=arns, **arguments)["tasks"] if arns else ()
+        arns = list_task_arns(self._ecs, self._cluster, serviceName=service)
+        tasks = describe_tasks(self._ecs, self._cluster, arns[:_MAX_ARNS_PER_CALL])
         instance_arns = sorted({arn for task in tasks if (arn := task.get("containerInstanceArn"))})
         return list(filter(None, self._look_up(instance_arns)))
 
@@ -116,19 +115,6 @@ def has_static_port(task: Json) -> bool:
         min((binding["hostPort"] for binding in _list_tcp_bindings(task)), default=0)
         < FIRST_DYNAMIC
     )
-
-
-def host_ports(definition: Json) -> dict[int, int]:
-    """Map each container port to its host port, or to 0 if that's dynamic. Empty with awsvpc."""
-    mode = definition.get("networkMode") or "bridge"
-    return {
-        mapping["containerPort"]: (
-            (mapping.get("hostPort") or 0) if mode == "bridge" else mapping["containerPort"]
-        )
-        for container in definition.get("containerDefinitions") or ()
-        for mapping in container.get("portMappings") or ()
-        if mode != "awsvpc" and "containerPort" in mapping
-    }
 
 
 def _has_network_interface(task: Json) -> bool:

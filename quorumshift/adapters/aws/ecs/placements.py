@@ -4,10 +4,11 @@ rebalance them."""
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
-from quorumshift.adapters.aws.client import chunks, paginate
-from quorumshift.adapters.aws.ecs.service import TaskLocks, find
+from quorumshift.adapters.aws.client import EcsClient, chunks
+from quorumshift.adapters.aws.ecs.reader import describe_tasks, find_service, list_task_arns
 from quorumshift.domain.maintenance.notices import DRAINING
 from quorumshift.domain.maintenance.plan import Placement
 
@@ -21,19 +22,15 @@ _BLOCKED_EVENT = re.compile("unable to AZ Rebalance .* unable to scale in|stoppe
 class EcsPlacements:
     """Implements ``ports.Placements``."""
 
-    ecs: Any
+    ecs: EcsClient
     cluster: str
     services: Sequence[str]
 
     def placements(self) -> tuple[Placement, ...]:
         """Read the placement of each task whose desired status is RUNNING."""
-        filters: dict[str, Any] = {"cluster": self.cluster, "desiredStatus": "RUNNING"}
-        owners = {
-            task: service
-            for service in self.services
-            for task in paginate(self.ecs.list_tasks, "taskArns", serviceName=service, **filters)
-        }
-        tasks = list(TaskLocks(self.ecs, self.cluster).described(list(owners)))
+        list_running = partial(list_task_arns, self.ecs, self.cluster, desiredStatus="RUNNING")
+        owners = {task: name for name in self.services for task in list_running(serviceName=name)}
+        tasks = list(describe_tasks(self.ecs, self.cluster, list(owners), tags=True))
         instances = {arn for task in tasks if (arn := task.get("containerInstanceArn"))}
         draining = set(self._find_draining(sorted(instances)))
         # ECS rebalances within a service, so this doesn't apply if each node has its own.
@@ -58,8 +55,8 @@ class EcsPlacements:
         zones = {task.get("availabilityZone") for task in tasks}
         if len(zones) >= min(len(tasks), _SUFFICIENT_ZONES):
             return False
-        # ``find`` describes the service, whose events are listed newest first.
-        events = (find(self.ecs, self.cluster, self.services[0]) or {}).get("events") or ()
+        service = find_service(self.ecs, self.cluster, self.services[0])
+        events = service.described.get("events", ()) if service else ()  # newest first
         last = next(
             (event for event in events if _REBALANCING_EVENT.search(event["message"])), None
         )

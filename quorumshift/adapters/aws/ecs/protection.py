@@ -6,7 +6,13 @@ from typing import Any, NamedTuple
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, chunks, paginate
+from quorumshift.adapters.aws.client import (
+    EcsClient,
+    aws_error_code,
+    aws_error_message,
+    chunks,
+)
+from quorumshift.adapters.aws.ecs.reader import describe_tasks, list_task_arns
 from quorumshift.adapters.aws.ecs.service import TaskLocks, record_of
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.errors import ChangeRefused
@@ -45,7 +51,7 @@ class EcsTaskProtection:
     too.
     """
 
-    def __init__(self, ecs: Any, cluster: str, clock: Clock) -> None:
+    def __init__(self, ecs: EcsClient, cluster: str, clock: Clock) -> None:
         self._ecs = ecs
         self._cluster = cluster
         self._locks = TaskLocks(ecs, cluster)
@@ -140,11 +146,11 @@ class EcsTaskProtection:
 
     def _read_service_protections(self, service: str) -> dict[str, _Protection]:
         """Read the protection of the service's running tasks. A deleted service has none."""
-        filters: dict[str, Any] = {"cluster": self._cluster, "serviceName": service}
-        filters["desiredStatus"] = "RUNNING"
         try:
             return self._read_protections(
-                list(paginate(self._ecs.list_tasks, "taskArns", **filters))
+                list_task_arns(
+                    self._ecs, self._cluster, serviceName=service, desiredStatus="RUNNING"
+                )
             )
         except ClientError as error:
             if aws_error_code(error) not in (
@@ -163,7 +169,7 @@ class EcsTaskProtection:
                 until.get(str(task["taskArn"])),
                 list(select_record_tags(TAG, task.get("tags"))),
             )
-            for task in self._locks.described(tasks)
+            for task in describe_tasks(self._ecs, self._cluster, tasks, tags=True)
         }
 
     def _write_record(self, task: str, key: str, record: LockRecord) -> None:
@@ -204,5 +210,5 @@ class EcsTaskProtection:
                     f"cannot update scale-in protection for {', '.join(map(arn_suffix, batch))}: "
                     f"{aws_error_message(error)}"
                 ) from error
-            failures += response.get("failures", [])
+            failures += map(dict, response.get("failures", []))
         return failures

@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from functools import cache
+from functools import cache, partial
 from itertools import chain
 from typing import Any, NamedTuple
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, chunks, paginate
-from quorumshift.adapters.aws.ecs import service as active_service
-from quorumshift.adapters.aws.newer_fields import RAW
+from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, chunks
+from quorumshift.adapters.aws.ecs.reader import (
+    describe_definition,
+    describe_services,
+    describe_tasks,
+    find_service,
+    list_task_arns,
+)
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.observation import Colour, Replacement, Task
 from quorumshift.domain.cluster.replacement import TAG as REPLACEMENT_TAG
@@ -21,8 +26,10 @@ from quorumshift.domain.cluster.replacement import (
     mark_leaving,
     parse_replacement_tag,
 )
-from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT, Blueprint, Capacity, TaskNetwork
+from quorumshift.domain.deployment.appspec import Blueprint
 from quorumshift.domain.deployment.progress import TaskFailure
+from quorumshift.domain.ecs.services import SPOT, Service, parse_task_set
+from quorumshift.domain.ecs.task_definitions import Definition
 from quorumshift.domain.errors import ChangeRefused, MissingResource
 from quorumshift.domain.handover.lock_record import (
     TAG,
@@ -35,7 +42,7 @@ from quorumshift.domain.serialization import build_timestamped_key, select_recor
 from quorumshift.ports.tasks import GreenTask, Roster
 
 _AT_ONCE = 100
-"""The most tasks that one call of DescribeTasks or GetTaskProtection takes."""
+"""The most tasks that one call of GetTaskProtection takes."""
 _PRIMARY = "PRIMARY"
 _DRAINING = "DRAINING"
 _STEADY = "STEADY_STATE"
@@ -58,41 +65,18 @@ _MAINTENANCE = (
 They too may have that stop code, and may follow the service's name."""
 
 
-def find(
-    ecs: Any, cluster: str, service: str, *, whole: bool = False, **more: Any
-) -> dict[str, Any] | None:
-    """Describe the service; ``None`` if there is no active one. ``whole``: as JSON, with
-    the fields that the SDK does not know. ``more``: for the call."""
-    answer = ecs.describe_services(cluster=cluster, services=[service], **more)
-    found = (answer[RAW] if whole else answer)["services"]
-    return next((dict(one) for one in found if one.get("status") == "ACTIVE"), None)
-
-
-def describe(ecs: Any, cluster: str, service: str, **more: Any) -> dict[str, Any]:
-    """Like :func:`find`, for a service that must exist. Raises ``MissingResource`` if there is no
-    active one."""
-    found = find(ecs, cluster, service, **more)
+def describe(
+    ecs: Any, cluster: str, service: str, *, tags: bool = False, whole: bool = False
+) -> dict[str, Any]:
+    """Return the JSON of a service that must exist, or raise ``MissingResource`` if there is no
+    active one. See ``describe_services`` for the options."""
+    found = find_service(ecs, cluster, service, tags=tags, whole=whole)
     if found is None:
         raise MissingResource(
             f"no active service named {service} was found in ECS cluster {cluster}; deploy the "
             "stack, or correct the names in the configuration file"
         )
-    return found
-
-
-def capacity_of(found: Mapping[str, Any]) -> tuple[Capacity, ...]:
-    """The capacity provider strategy of a service or task set; empty: it has a launch type."""
-    return tuple(
-        Capacity(
-            str(one["capacityProvider"]), int(one.get("weight") or 0), int(one.get("base") or 0)
-        )
-        for one in found.get("capacityProviderStrategy") or ()
-    )
-
-
-def on_demand_base(capacity: Iterable[Capacity]) -> int:
-    """How many tasks run on demand before the weights count."""
-    return sum(one.base for one in capacity if one.provider == ON_DEMAND)
+    return dict(found.described)
 
 
 class EcsServiceSize:
@@ -107,7 +91,7 @@ class EcsServiceSize:
         """Record a node replacement in the service's tags. Raises ``ChangeRefused``."""
         tags = [{"key": _key(replacement), "value": format_replacement_tag(replacement)}]
         try:
-            self._ecs.tag_resource(resourceArn=self._described()["serviceArn"], tags=tags)
+            self._ecs.tag_resource(resourceArn=self._described().arn, tags=tags)
         except ClientError as error:
             raise ChangeRefused(
                 f"cannot add the {REPLACEMENT_TAG} tag to service {self._service}: "
@@ -117,12 +101,12 @@ class EcsServiceSize:
     def forget(self, replacement: Replacement) -> None:
         """Remove a node replacement's record from the service's tags, including the copy that
         releases up to 0.10.0 stored under the plain key."""
-        arn = self._described()["serviceArn"]
+        arn = self._described().arn
         self._ecs.untag_resource(resourceArn=arn, tagKeys=[_key(replacement), REPLACEMENT_TAG])
 
     def change(self, before: int, after: int) -> None:
         """Set ``desiredCount`` to ``after`` if it is ``before``."""
-        if int(self._described()["desiredCount"]) == before:
+        if self._described().desired == before:
             self._ecs.update_service(
                 cluster=self._cluster, service=self._service, desiredCount=after
             )
@@ -135,9 +119,9 @@ class EcsServiceSize:
             if aws_error_code(error) != "InvalidParameterException":  # ECS has forgotten it
                 raise
 
-    def _described(self) -> dict[str, Any]:
-        found = self._ecs.describe_services(cluster=self._cluster, services=[self._service])
-        return dict(found["services"][0])
+    def _described(self) -> Service:
+        (service,) = describe_services(self._ecs, self._cluster, [self._service])
+        return service
 
 
 def record_of_replacement(service: Mapping[str, Any]) -> Replacement | None:
@@ -155,8 +139,8 @@ def _key(replacement: Replacement) -> str:
 class TaskLocks:
     """Reads how the tasks of one cluster are protected, and which protections are our locks.
 
-    Call ``protected_until`` before ``described`` to compare a protection with our record: if the
-    lock is renewed in between, the protection seems to end earlier than the record says, never
+    Call ``protected_until`` before ``describe_tasks`` to compare a protection with our record: if
+    the lock is renewed in between, the protection seems to end earlier than the record says, never
     later.
     """
 
@@ -179,18 +163,12 @@ class TaskLocks:
                     until[asked[arn_suffix(one["taskArn"])]] = one["expirationDate"].timestamp()
         return until
 
-    def described(self, tasks: Sequence[str]) -> Iterator[dict[str, Any]]:
-        """The tasks that still exist, as ECS describes them, with their tags."""
-        for some in chunks(tasks, _AT_ONCE):
-            found = self._ecs.describe_tasks(cluster=self._cluster, tasks=some, include=["TAGS"])
-            yield from found["tasks"]
-
     def listings(
         self, each: Sequence[Collection[str]], locks: Mapping[str, float]
     ) -> list[TaskListing]:
         """Describe the tasks of each service, by their ARNs. A lock that was released since
         ``locks`` were read has lost its record, and would look like somebody else's protection."""
-        found = list(self.described([*chain(*each)]))
+        found = list(describe_tasks(self._ecs, self._cluster, [*chain(*each)], tags=True))
         others = [t["taskArn"] for t in found if t["taskArn"] in locks and not record_of(t)]
         locks = {at: locks[at] for at in locks if at not in others} | self.protected_until(others)
         return [TaskListing([t for t in found if t["taskArn"] in arns], locks) for arns in each]
@@ -224,21 +202,15 @@ def list_tasks(
     """Read the tasks of each service. All share the calls that describe them: ECS throttles the
     reads of an account. ``known``: service → all its tasks, if none has stopped since."""
     reader, known = TaskLocks(ecs, cluster), known or {}
-    running = [_listed(ecs, cluster, one, "RUNNING") for one in services]
+    listed = partial(list_task_arns, ecs, cluster)
+    running = [listed(serviceName=one, desiredStatus="RUNNING") for one in services]
     locks = reader.protected_until([*chain(*running)]) if with_locks else {}
     # Listed last, so that a task that begins to stop meanwhile is in at least one list.
     each = [
-        dict.fromkeys([*arns, *(known.get(one) or _listed(ecs, cluster, one, _STOPPED))])
+        dict.fromkeys([*arns, *(known.get(one) or listed(serviceName=one, desiredStatus=_STOPPED))])
         for one, arns in zip(services, running, strict=True)
     ]
     return reader.listings(each, locks)
-
-
-def _listed(ecs: Any, cluster: str, service: str, desired: str) -> list[str]:
-    listing = ecs.list_tasks
-    return list(
-        paginate(listing, "taskArns", cluster=cluster, serviceName=service, desiredStatus=desired)
-    )
 
 
 def _healthy(task: dict[str, Any]) -> set[str]:
@@ -259,11 +231,6 @@ def _listed_task_sets(service: dict[str, Any]) -> list[dict[str, Any]]:
     return list(service.get("taskSets") or ())
 
 
-def definitions(ecs: Any) -> Callable[[str], Mapping[str, Any]]:
-    """Return a function that describes a revision (ARN), once: only its status ever changes."""
-    return cache(lambda arn: ecs.describe_task_definition(taskDefinition=arn)["taskDefinition"])
-
-
 class EcsService:
     """Implements ``ports.TaskDiscovery``. Each task set has the id of its deployment."""
 
@@ -276,18 +243,17 @@ class EcsService:
         task_sets: Callable[[dict[str, Any]], list[dict[str, Any]]] | None = None,
         aliases: Collection[str] = (),
         locate: Callable[[dict[str, Any]], str] = lambda task: "",
-        definition: Callable[[str], Mapping[str, Any]] | None = None,
+        definition: Callable[[str], Definition] | None = None,
     ) -> None:
         """``task_sets``: derives them from DescribeServices' response, if that lists none.
         ``aliases``: other names that ``container`` may have. ``locate``: returns the address of a
-        task that has none of its own. ``definition``: from :func:`definitions`, to share it."""
+        task that has none of its own. ``definition``: reads a revision, to share a cache."""
         self._ecs = ecs
         self._cluster = cluster
         self._service = service
         self._container = container
         self._names = {container, *aliases}
-        self._locks = TaskLocks(ecs, cluster)
-        self._definition = definition or definitions(ecs)
+        self._definition = definition or cache(partial(describe_definition, ecs))
         self._task_sets = task_sets or _listed_task_sets
         self._address = lambda task: _address(task) or locate(task)
 
@@ -439,22 +405,20 @@ class EcsService:
         """The settings of the serving task set. ``port``: the one behind the load balancer, which
         may be another container's than the one that is deployed."""
         service = self._describe_service()
-        primary = self._primary(service)
-        vpc = (primary.get("networkConfiguration") or {}).get("awsvpcConfiguration")
-        targets = primary.get("loadBalancers") or ()
-        fronts = (one["containerName"] for one in targets if one.get("containerPort") == port)
+        primary = parse_task_set(self._primary(service))
+        fronts = (one.container for one in primary.targets if one.port == port)
         return Blueprint(
             container=next(fronts, self._container),
             port=port,
             # The service has what was configured. The task set has the version that LATEST was
             # then.
             platform_version=service.get("platformVersion") or None,
-            network=_network(vpc) if vpc else None,
-            capacity=capacity_of(primary),
+            network=primary.placement if primary.placement.subnets else None,
+            capacity=primary.capacity,
         )
 
     def _describe_service(self) -> dict[str, Any]:
-        return active_service.describe(self._ecs, self._cluster, self._service, include=["TAGS"])
+        return describe(self._ecs, self._cluster, self._service, tags=True)
 
     def _primary(self, service: dict[str, Any]) -> dict[str, Any]:
         for task_set in self._task_sets(service):
@@ -470,7 +434,10 @@ class EcsService:
         return {str(one["id"]) for one in sets if one.get("externalId") == deployment}
 
     def _tasks(self, desired: str) -> Iterator[dict[str, Any]]:
-        return self._locks.described(_listed(self._ecs, self._cluster, self._service, desired))
+        arns = list_task_arns(
+            self._ecs, self._cluster, serviceName=self._service, desiredStatus=desired
+        )
+        return describe_tasks(self._ecs, self._cluster, arns, tags=True)
 
     def _is_ready(self, task: dict[str, Any]) -> bool:
         if task.get("lastStatus") != "RUNNING":
@@ -485,9 +452,9 @@ class EcsService:
     def _must_be_healthy(self, task_definition: str) -> frozenset[str]:
         """The containers with a health check that are essential, or the service's own."""
         return frozenset(
-            one["name"]
-            for one in self._definition(task_definition)["containerDefinitions"]
-            if one.get("healthCheck") and (one.get("essential", True) or one["name"] in self._names)
+            one.name
+            for one in self._definition(task_definition).containers
+            if one.health_command and (not one.optional or one.name in self._names)
         )
 
     def _failure(self, task: dict[str, Any]) -> TaskFailure:
@@ -605,12 +572,4 @@ def _has_ipv6(task: dict[str, Any]) -> bool:
     interfaces = (each for one in containers for each in one.get("networkInterfaces") or [])
     return any(str(each.get("name")).lower() == "ipv6address" for each in details) or any(
         each.get("ipv6Address") for each in interfaces
-    )
-
-
-def _network(vpc: dict[str, Any]) -> TaskNetwork:
-    return TaskNetwork(
-        subnets=tuple(vpc.get("subnets") or ()),
-        security_groups=tuple(vpc.get("securityGroups") or ()),
-        public_ip=vpc.get("assignPublicIp") == "ENABLED",
     )

@@ -3,11 +3,22 @@
 import hashlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, chunks, paginate
+from quorumshift.adapters.aws.client import (
+    EcsClient,
+    aws_error_code,
+    aws_error_message,
+)
+from quorumshift.adapters.aws.ecs.reader import (
+    describe_definition,
+    describe_services,
+    describe_tasks,
+    list_task_arns,
+)
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 from quorumshift.adapters.aws.log_tail import read_log_tail
 from quorumshift.domain.arns import arn_suffix
@@ -20,15 +31,13 @@ from quorumshift.domain.deployment.step_task import (
 from quorumshift.domain.errors import PreDeployFailed, Transient
 from quorumshift.domain.log_excerpt import quote_lines
 
-_MAX_DESCRIBED = 100
-
 
 @dataclass(frozen=True, slots=True)
 class EcsStepTasks:
     """Implements ``ports.StepTasks``. ``ecs`` and ``logs`` are AWS clients, and the other fields
     describe the service."""
 
-    ecs: Any
+    ecs: EcsClient
     logs: Any
     cluster: str
     service: str
@@ -66,16 +75,16 @@ class EcsStepTasks:
 
     def describe(self, arn: str) -> StepTask | None:
         """Return the task, if ECS shows it."""
-        tasks = self.ecs.describe_tasks(cluster=self.cluster, tasks=[arn])["tasks"]
-        return self._parse_task(tasks[0]) if tasks else None
+        return next(map(self._parse_task, describe_tasks(self.ecs, self.cluster, [arn])), None)
 
     def list_unfinished(self) -> list[str]:
         """Return the ARNs of the tasks that are starting, running or still shutting down."""
-        arns = self._list_task_arns("RUNNING")
-        for chunk in chunks(self._list_task_arns("STOPPED"), _MAX_DESCRIBED):
-            tasks = self.ecs.describe_tasks(cluster=self.cluster, tasks=chunk)["tasks"]
-            arns += [task.arn for task in map(self._parse_task, tasks) if not task.has_stopped]
-        return arns
+        list_arns = partial(list_task_arns, self.ecs, self.cluster, family=self._family)
+        running = list_arns(desiredStatus="RUNNING")
+        stopped = describe_tasks(self.ecs, self.cluster, list_arns(desiredStatus="STOPPED"))
+        return running + [
+            task.arn for task in map(self._parse_task, stopped) if not task.has_stopped
+        ]
 
     def stop(self, arn: str, reason: str) -> None:
         """Ask ECS to stop the task."""
@@ -85,11 +94,10 @@ class EcsStepTasks:
         """Say where the command's log is, and quote its last lines."""
         task_id = arn_suffix(task.arn)
         try:
-            response = self.ecs.describe_task_definition(taskDefinition=task.definition)
-            container = response["taskDefinition"]["containerDefinitions"][0]
+            container = describe_definition(self.ecs, task.definition).containers[0]
         except ClientError, Transient:
             return f"The log of task {task_id} could not be located"
-        group = container.get("logConfiguration", {}).get("options", {}).get("awslogs-group")
+        group = container.log_options.get("awslogs-group")
         if not group:
             return f"Task {task_id} doesn't use the awslogs driver, so its log can't be shown"
         stream = f"{self._family}/{self.container}/{task_id}"
@@ -110,20 +118,12 @@ class EcsStepTasks:
 
     def _read_network_and_platform(self) -> dict[str, Any]:
         """Return the serving tasks' settings. CodeDeploy keeps them in the primary task set."""
-        response = self.ecs.describe_services(cluster=self.cluster, services=[self.service])
-        if not response["services"]:
+        service = next(describe_services(self.ecs, self.cluster, [self.service]), None)
+        if service is None:
             raise PreDeployFailed(f"ECS service {self.service} was not found")
-        service = response["services"][0]
-        primary = [
-            task_set for task_set in service.get("taskSets", ()) if task_set["status"] == "PRIMARY"
-        ]
-        settings = service | primary[0] if primary else service
+        settings = {**service.described, **service.serving.described}
         keys = ("networkConfiguration", "platformVersion")
         return {key: settings[key] for key in keys if settings.get(key)}
-
-    def _list_task_arns(self, desired_status: str) -> list[str]:
-        filters: dict[str, Any] = {"family": self._family, "desiredStatus": desired_status}
-        return list(paginate(self.ecs.list_tasks, "taskArns", cluster=self.cluster, **filters))
 
     def _parse_task(self, task: Mapping[str, Any]) -> StepTask:
         containers = {entry["name"]: entry for entry in task.get("containers", ())}

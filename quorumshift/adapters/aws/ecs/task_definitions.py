@@ -13,7 +13,13 @@ from typing import Any, cast
 from botocore.exceptions import ClientError
 from botocore.validate import ParamValidator
 
-from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, paginate
+from quorumshift.adapters.aws.client import (
+    EcsClient,
+    aws_error_code,
+    aws_error_message,
+    paginate,
+)
+from quorumshift.adapters.aws.ecs.reader import describe_definition
 from quorumshift.adapters.aws.newer_fields import RAW, drop_unknown_fields, find_unknown_fields
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.deployment.serving import (
@@ -23,6 +29,7 @@ from quorumshift.domain.deployment.serving import (
     find_previous_revision,
     find_served_digest,
 )
+from quorumshift.domain.ecs.task_definitions import parse_container, parse_definition
 from quorumshift.domain.errors import InvalidRequest, MissingResource
 from quorumshift.domain.request.images import digest_of, why_self_promoting
 from quorumshift.domain.request.preview import diff_revisions
@@ -55,7 +62,7 @@ class EcsTaskDefinitions:
 
     def __init__(
         self,
-        ecs: Any,
+        ecs: EcsClient,
         family: str,
         container: str,
         live: Callable[[], str],
@@ -91,7 +98,7 @@ class EcsTaskDefinitions:
                 f"{self._family}"
             )
         try:
-            revision = self._ecs.describe_task_definition(taskDefinition=name)["taskDefinition"]
+            return describe_definition(self._ecs, name).arn
         except ClientError as error:
             if aws_error_code(error).startswith("AccessDenied"):
                 raise
@@ -99,13 +106,11 @@ class EcsTaskDefinitions:
                 f"taskDefinition: revision {name!r} was not found. Recent revisions: "
                 f"{', '.join(self._list_newest_names(5)) or 'none'}"
             ) from error
-        return str(revision["taskDefinitionArn"])
 
     def is_active(self, task_definition: str) -> bool:
         """Whether this revision can be deployed. A deregistered revision's tasks keep running, but
         ECS won't deploy it again (ECS API Reference, DeregisterTaskDefinition)."""
-        response = self._ecs.describe_task_definition(taskDefinition=task_definition)
-        return bool(response["taskDefinition"].get("status", "ACTIVE") == "ACTIVE")
+        return describe_definition(self._ecs, task_definition).is_active
 
     def newer_than(self, task_definition: str) -> list[str]:
         """ARNs of the active revisions that were registered later, newest first."""
@@ -173,14 +178,10 @@ class EcsTaskDefinitions:
     def _find_by_name(self, name: str) -> TaggedRevision | None:
         if not (response := self._describe_if_exists(name)):
             return None
-        revision = response["taskDefinition"]
-        images = {
-            container["name"]: container.get("image", "")
-            for container in revision["containerDefinitions"]
-        }
+        revision = parse_definition(response["taskDefinition"])
+        container = revision.find_container(*self._names)
         tags = {tag["key"]: tag.get("value", "") for tag in response.get("tags") or ()}
-        image = images.get(self.container_name(revision), "")
-        return TaggedRevision(revision["taskDefinitionArn"], image, tags)
+        return TaggedRevision(revision.arn, container.image if container else "", tags)
 
     def serving_digest(self, live: str) -> str:
         """Return the digest that the live revision's tasks run, or an empty string if the revision
@@ -234,11 +235,7 @@ class EcsTaskDefinitions:
 
     def why_file_self_promoting(self, contents: dict[str, Any], name: str) -> str:
         """Like :meth:`why_self_promoting`, for a task definition that need not be registered."""
-        container = self.find_container(contents)
-        variables = {
-            variable.get("name"): variable.get("value")
-            for variable in container.get("environment") or ()
-        }
+        variables = parse_container(self.find_container(contents)).environment
         return why_self_promoting(name, self._needed, variables) if self._needed else ""
 
     def image(self, task_definition: str) -> str:
@@ -379,9 +376,8 @@ class EcsTaskDefinitions:
         unknown_fields = find_unknown_fields(contents, shape)
         try:
             # botocore validates the known fields, but the JSON under RAW is what gets sent.
-            response = self._ecs.register_task_definition(
-                **drop_unknown_fields(request, shape), **{RAW: request}
-            )
+            arguments = drop_unknown_fields(request, shape) | {RAW: request}
+            response: Any = self._ecs.register_task_definition(**arguments)
         except ClientError as error:
             if unknown_fields:
                 raise _build_copy_error(unknown_fields, aws_error_message(error)) from error
@@ -396,7 +392,7 @@ class EcsTaskDefinitions:
     def _read_contents_and_tags(self, arn: str) -> tuple[dict[str, Any], list[dict[str, str]]]:
         """Return a revision's contents, including fields unknown to the SDK, and its tags. Omit
         ``aws:`` tags, which only AWS may set."""
-        response = self._ecs.describe_task_definition(taskDefinition=arn, include=["TAGS"])
+        response: Any = self._ecs.describe_task_definition(taskDefinition=arn, include=["TAGS"])
         input_fields = self._get_operation_model("RegisterTaskDefinition").input_shape.members
         output_shape = self._get_operation_model("DescribeTaskDefinition").output_shape.members[
             "taskDefinition"
