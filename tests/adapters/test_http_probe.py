@@ -59,7 +59,9 @@ class Site(BaseHTTPRequestHandler):
 
 def serve_site(certificates: Path | None = None) -> Iterator[str]:
     Site.hosts = []
-    server = ThreadingHTTPServer(("127.0.0.1", 0), Site)
+    # A request that is still being handled must not reach the next test's list.
+    handler = type("OwnSite", (Site,), {"hosts": Site.hosts})
+    server = ThreadingHTTPServer(("127.0.0.1", 0), handler)
     if certificates:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(certificates)

@@ -53,3 +53,15 @@ def test_a_task_definitions_representation_has_no_variable_or_command():
         "logConfiguration": {"logDriver": "splunk", "options": {"splunk-token": "hunter2"}},
     }
     assert "hunter2" not in repr(parse_definition({"containerDefinitions": [container]}))
+
+
+def test_a_container_is_found_by_port_first_and_then_in_the_order_of_the_names():
+    containers = [
+        {"name": "a"},
+        {"name": "b"},
+        {"name": "c", "portMappings": [{"containerPort": 1}]},
+    ]
+    definition = parse_definition({"containerDefinitions": containers})
+    assert definition.find_container("b", "a", ports=[1]).name == "c"
+    assert definition.find_container("b", "a", ports=[2]).name == "b"
+    assert definition.find_container("d", ports=[2]) is None
