@@ -175,7 +175,11 @@ NOT_CALLED = {
 CALLED_ELSEWHERE = {"codedeploy:GetDeploymentConfig", "ecs:UpdateService"}
 """Actions in ``NOT_CALLED`` that are also called directly: the first by the CLI, and the second by
 the periodic reconciler."""
-ONLY_IN_CLI = {"states:StopExecution"}
+ONLY_IN_CLI = {
+    "elasticloadbalancing:DescribeLoadBalancers",
+    "elasticloadbalancing:DescribeTargetGroups",
+    "states:StopExecution",
+}
 
 
 EXCLUDED_ADAPTERS = {"doctor", "history", "keep_revision", "listener_guard"}
@@ -211,7 +215,8 @@ def scan_adapters_for_actions() -> set[str]:
             *("dynamodb", "secretsmanager", "sns", "sqs"),
         )
     }
-    unbound = r"(?=cloudwatch\.|logs\.(?:put|get)_)"  # a function's parameter is the client
+    # In these calls, a function's parameter is the client.
+    unbound = r"(?=cloudwatch\.|logs\.(?:put|get)_|(?:ecs|elbv2)\.(?:describe_|list_tasks))"
     calls = re.compile(rf"\b(?:self\._|{unbound})({'|'.join(services)})\.([a-z_]+)\b(?!\.)")
     actions = set()
     folders = (ROOT / "quorumshift" / name for name in ("adapters", "engines", "guard", "servers"))
