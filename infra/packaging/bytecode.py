@@ -3,6 +3,7 @@
 Bytecode is specific to a minor version of Python, and only that version can write it.
 """
 
+import os
 import platform
 import subprocess
 import sys
@@ -42,7 +43,7 @@ def _find_lambda_python(root: Path) -> str:
         return sys.executable
     try:
         search = ("python", "find", "--system", "--no-project", f"cpython@{PYTHON}")
-        found = subprocess.run([find_uv(root), *search], capture_output=True, text=True)
+        found = subprocess.run([find_uv(root), *search], capture_output=True)
     except CannotBuild:
         return ""
-    return found.stdout.strip()
+    return os.fsdecode(found.stdout).strip()

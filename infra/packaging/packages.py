@@ -4,7 +4,9 @@ The same sources and the same Python always give the same bytes: names are sorte
 modes are fixed.
 """
 
+import functools
 import hashlib
+import io
 import zipfile
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -55,25 +57,33 @@ def write_code_zip(root: Path, target: Path, certificates: str = "") -> CodeZip:
     ``certificates`` is the path of the database's CA certificates, if the zip must include them.
     """
     files = {name: file.read_bytes() for name, file in bundle.list_lambda_sources(root).items()}
-    bytecode = compile_modules(root, files)
     if certificates:
         files[DATABASE_CA] = read_certificates(Path(certificates)).encode()
-    source_hash = hashlib.sha256(repr(sorted(files.items())).encode()).hexdigest()
-    return CodeZip(write_zip(target, files | bytecode), source_hash)
+    contents = tuple(sorted(files.items()))
+    target.write_bytes(_compile_and_zip(root, contents))
+    return CodeZip(target, hashlib.sha256(repr(contents).encode()).hexdigest())
 
 
-def write_zip(target: Path, files: Mapping[str, bytes]) -> Path:
-    """Write ``files``, which maps names in the zip to their content."""
-    with zipfile.ZipFile(target, "w") as archive:
+@functools.lru_cache(maxsize=4)  # an app with several services compiles once
+def _compile_and_zip(root: Path, contents: tuple[tuple[str, bytes], ...]) -> bytes:
+    files = dict(contents)
+    return _zip(files | compile_modules(root, files))
+
+
+def zip_folder(folder: Path, target: Path) -> Path:
+    """Write all files under ``folder`` to the zip file ``target``, and return that path."""
+    files = (file for file in folder.rglob("*") if file.is_file())
+    contents = {file.relative_to(folder).as_posix(): file.read_bytes() for file in files}
+    target.write_bytes(_zip(contents))
+    return target
+
+
+def _zip(files: Mapping[str, bytes]) -> bytes:
+    """Return a zip of ``files``, which maps names in the zip to their content."""
+    buffer = io.BytesIO()
+    with zipfile.ZipFile(buffer, "w") as archive:
         for name in sorted(files):
             entry = zipfile.ZipInfo(name, _EPOCH)
             entry.create_system, entry.external_attr = _UNIX, _REGULAR_FILE
             archive.writestr(entry, files[name], zipfile.ZIP_DEFLATED)
-    return target
-
-
-def zip_folder(folder: Path, target: Path) -> Path:
-    """Write all files under ``folder`` to a zip, as :func:`write_zip` does."""
-    files = (file for file in folder.rglob("*") if file.is_file())
-    contents = {file.relative_to(folder).as_posix(): file.read_bytes() for file in files}
-    return write_zip(target, contents)
+    return buffer.getvalue()

@@ -7,7 +7,7 @@ import zipfile
 
 import pytest
 
-from infra.packaging import bytecode
+from infra.packaging import bytecode, packages
 from infra.packaging.libraries import PYTHON, CannotBuild
 from infra.packaging.packages import write_code_zip
 from quorumshift import bundle
@@ -27,6 +27,7 @@ def build(tmp_path, monkeypatch):
 
     def build(name, text="print('hello')"):
         source.write_text(text)
+        packages._compile_and_zip.cache_clear()
         return write_code_zip(ROOT, tmp_path / f"{name}.zip")
 
     return build
