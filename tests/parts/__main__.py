@@ -26,12 +26,11 @@ def main() -> int:
     jobs = _select_jobs(options)
     parts = dict.fromkeys(job.part for job in jobs)
     programs = sorted({name for part in parts for name in PARTS[part]})
-    if programs and subprocess.call(["bash", "scripts/servers.sh", *programs]):
-        sys.exit(f"no test has run: they need {', '.join(programs)}")
+    install = ["bash", "scripts/servers.sh", *programs] if programs else []
     for part in parts:
         shutil.rmtree(LOGS / part, ignore_errors=True)
     results = []
-    for result in run(jobs, options.cores, LOGS):
+    for result in run(jobs, options.cores, LOGS, install):
         results.append(result)
         print(f"{_format_results([result])}  {result.job.name}", flush=True)
         if result.logs:
@@ -95,5 +94,7 @@ def _print_summary(results: Sequence[Result]) -> None:
 if __name__ == "__main__":
     try:
         sys.exit(main())
+    except subprocess.CalledProcessError as error:
+        sys.exit(f"the tests need programs that `{' '.join(error.cmd)}` could not install")
     except KeyboardInterrupt:
         sys.exit(130)

@@ -130,14 +130,22 @@ class _Meter:
         return time.monotonic(), free_seconds(stat, os.sysconf("SC_CLK_TCK"))
 
 
-def run(jobs: Sequence[Job], cores: int, logs: Path) -> Iterator[Result]:
-    """Run each job once, and yield its result when it ends."""
+def run(
+    jobs: Sequence[Job], cores: int, logs: Path, install: Sequence[str] = ()
+) -> Iterator[Result]:
+    """Run each job once, and yield its result when it ends.
+
+    ``install`` is the command that installs the jobs' programs. Only background jobs that need none
+    start before it has finished. Raises ``CalledProcessError`` if it fails.
+    """
     waiting, running, meter = list(jobs), dict[int, _Process](), _Meter()
+    installer = subprocess.Popen(install) if install else None
     try:
-        while waiting or running:
+        while waiting or running or installer:
             meter.poll()
+            ready = [job for job in waiting if not installer or _may_run_while_installing(job)]
             if job := next_job(
-                waiting, [active.job for active in running.values()], cores, meter.free
+                ready, [active.job for active in running.values()], cores, meter.free
             ):
                 waiting.remove(job)
                 meter.free -= job.cores
@@ -147,8 +155,19 @@ def run(jobs: Sequence[Job], cores: int, logs: Path) -> Iterator[Result]:
             if process := running.get(pid):
                 yield process.result(status, usage.ru_utime + usage.ru_stime, logs)
                 running.pop(pid).close()
+            elif installer and pid == installer.pid:
+                code = installer.returncode = os.waitstatus_to_exitcode(status)
+                installer = None
+                if code:
+                    raise subprocess.CalledProcessError(code, install)
             else:
                 time.sleep(_POLL_SECONDS)
     finally:
+        if installer:
+            installer.terminate()
         for process in running.values():
             process.close()
+
+
+def _may_run_while_installing(job: Job) -> bool:
+    return job.cores == BACKGROUND and not PARTS[job.part]

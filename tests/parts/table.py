@@ -104,8 +104,12 @@ def _rehearsals_of(server: str) -> str:
 
 
 UNIT = (
+    # The longest jobs come first, so that the cores finish at about the same time.
+    Row("unit", r"^tests/engines/rolling/", BACKGROUND, together),
+    Row("unit", r"^tests/crash/rolling/", BACKGROUND, together),
     Row("unit", r"^tests/(crash|service_lifecycle)/", BACKGROUND, together),
-    Row("unit", r"^tests/(domain|engines|guard|usecases|workflows)/", BACKGROUND, together),
+    Row("unit", r"^tests/(domain|guard)/", BACKGROUND, together),
+    Row("unit", r"^tests/(engines|usecases|workflows)/", BACKGROUND, together),
     Row("unit", r"^tests/(servers|launcher)/", 0.4, together),
     Row("unit", r"^tests/(cli|doctor)/", 0.8, together),
     Row("unit", r"", 0.8, together),

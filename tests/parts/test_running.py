@@ -5,6 +5,7 @@ A job reserves a number of cores, except for a ``BACKGROUND`` job, which runs at
 """
 
 import math
+import subprocess
 from dataclasses import replace
 
 import pytest
@@ -78,6 +79,8 @@ def test_known(): 1 / 0
 def test_mended(): pass
 def test_ends_its_process(): os._exit(0)
 def test_fails_afterwards(request): request.addfinalizer(lambda: 1 / 0)
+def test_unblocks_the_installer(): pathlib.Path("started").touch()
+def test_has_its_program(): assert pathlib.Path("installed").exists()
 def test_gives_way(): assert os.nice(0) >= 12
 def test_has_built_etcd(): assert "/built/etcd-" in os.get_exec_path()[0]
 """
@@ -135,3 +138,20 @@ def test_only_a_part_that_needs_etcd_gets_the_pinned_one(
     (tmp_path / "built" / f"etcd-{read_pinned_version()}" / "bin").mkdir(parents=True)
     monkeypatch.setenv("QUORUMSHIFT_TEST_SERVERS", str(tmp_path / "built"))
     assert result_of(1, "test_has_built_etcd", part=part).outcomes == {outcome: 1}
+
+
+@pytest.mark.usefixtures("result_of")
+def test_only_a_background_job_starts_before_the_programs_are_installed(tmp_path):
+    jobs = [
+        make_job(1, "test_has_its_program"),
+        make_job(BACKGROUND, "test_unblocks_the_installer"),
+    ]
+    install = ["sh", "-c", "until [ -e started ]; do sleep 0.1; done; touch installed"]
+    results = run([replace(job, part="unit") for job in jobs], 1, tmp_path / "logs", install)
+    assert [result.outcomes for result in results] == [{"passed": 1}] * 2
+
+
+@pytest.mark.usefixtures("result_of")
+def test_a_failed_installation_ends_the_run(tmp_path):
+    with pytest.raises(subprocess.CalledProcessError):
+        list(run([make_job(1, "test_passes")], 1, tmp_path / "logs", ["false"]))
