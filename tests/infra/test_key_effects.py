@@ -79,20 +79,26 @@ def test_editing_a_key_changes_only_what_its_effect_allows(table):
     assert not problems, "\n".join(problems)
 
 
+WRONG_EFFECTS = [
+    ("service.port", NEXT_DEPLOYMENT, "SecurityGroupIngress"),
+    ("service.health_path", NEXT_DEPLOYMENT, "TargetGroup"),
+    ("adopt.secrets", NEXT_DEPLOYMENT, "IAM::Policy"),
+    ("service.memory", SAFE, "changes the task definition"),
+    ("service.memory", CHECKED, "doesn't run its update check"),
+]
+
+
+@pytest.fixture(scope="module")
+def edited_templates():
+    """The templates before and after the edit of each key, from one run of the CDK."""
+    edits = {key: find_edit(key, "codedeploy") for key, _, _ in WRONG_EFFECTS}
+    return dict(zip(edits, synthesize(list(edits.values())), strict=True))
+
+
 @pytest.mark.extended
-@pytest.mark.parametrize(
-    ("key", "wrong_effect", "expected"),
-    [
-        ("service.port", NEXT_DEPLOYMENT, "SecurityGroupIngress"),
-        ("service.health_path", NEXT_DEPLOYMENT, "TargetGroup"),
-        ("adopt.secrets", NEXT_DEPLOYMENT, "IAM::Policy"),
-        ("service.memory", SAFE, "changes the task definition"),
-        ("service.memory", CHECKED, "doesn't run its update check"),
-    ],
-)
-def test_a_wrong_effect_is_detected(key, wrong_effect, expected):
-    edit = find_edit(key, "codedeploy")
-    (templates,) = synthesize([edit])
+@pytest.mark.parametrize(("key", "wrong_effect", "expected"), WRONG_EFFECTS)
+def test_a_wrong_effect_is_detected(key, wrong_effect, expected, edited_templates):
+    edit, templates = find_edit(key, "codedeploy"), edited_templates[key]
     assert list(find_contradictions(key, EFFECTS[key], edit, *templates)) == []
     assert expected in " ".join(find_contradictions(key, wrong_effect, edit, *templates))
 
