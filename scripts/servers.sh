@@ -172,7 +172,9 @@ build_etcd() { # MINOR
     [ -d "$install_dir" ] && return
     ensure_go
     echo "quorumshift: building etcd $version"
-    CGO_ENABLED=0 go -C "$module" build -buildvcs=false -o "$install_dir.partial/bin/" tool
+    # Leaving out the debugging information shortens the build.
+    CGO_ENABLED=0 go -C "$module" build -buildvcs=false -gcflags=all=-dwarf=false -ldflags=-w \
+        -o "$install_dir.partial/bin/" tool
     mv "$install_dir.partial/bin/server" "$install_dir.partial/bin/etcd"
     mv "$install_dir.partial" "$install_dir"
 }

@@ -36,6 +36,7 @@ SHARED, PER_NODE, PER_NODE_MANAGED = "rolling:double", "rolling:static", "rollin
 GUARDED = (SHARED, PER_NODE)
 """Rolling layouts: one service for all nodes, or one per node with static membership."""
 BLUE_GREEN = ("codedeploy", "ecs")
+_shared: dict[str, Any] = {}
 TASKS = f"arn:aws:ecs:us-east-1:{ACCOUNT}:task/{SETTINGS.cluster}/"
 """Turns the ID of a simulated task into a full ARN."""
 
@@ -111,6 +112,9 @@ class Shell(Terminal):
         from awscli.clidriver import create_clidriver
 
         driver = create_clidriver()
+        # Reading AWS's service models takes most of a command's time, so all commands share them.
+        loader = _shared.setdefault("data_loader", driver.session.get_component("data_loader"))
+        driver.session.register_component("data_loader", loader)
         driver.session.register("before-parameter-build", self._remember_request)
         driver.session.register("before-call", self._respond)
         return driver.main([*arguments, "--region", "us-east-1", "--no-sign-request"])

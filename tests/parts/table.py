@@ -107,9 +107,10 @@ UNIT = (
     # The longest jobs come first, so that the cores finish at about the same time.
     Row("unit", r"^tests/engines/rolling/", BACKGROUND, together),
     Row("unit", r"^tests/crash/rolling/", BACKGROUND, together),
-    Row("unit", r"^tests/(crash|service_lifecycle)/", BACKGROUND, together),
-    Row("unit", r"^tests/(domain|guard)/", BACKGROUND, together),
     Row("unit", r"^tests/(engines|usecases|workflows)/", BACKGROUND, together),
+    Row("unit", r"^tests/crash/", BACKGROUND, together),
+    Row("unit", r"^tests/service_lifecycle/", BACKGROUND, together),
+    Row("unit", r"^tests/(domain|guard)/", BACKGROUND, together),
     Row("unit", r"^tests/(servers|launcher)/", 0.4, together),
     Row("unit", r"^tests/(cli|doctor)/", 0.8, together),
     Row("unit", r"", 0.8, together),
@@ -192,6 +193,9 @@ OTHERS = (
     Row("packages", r"^tests/(infra|cli|parts|report/web)/|/test_(starters|synthesis|toy)\.py", 1),
     Row("aws", r"^packages/awsstage/awsstage_tests/test_[a-l]", 0.5, together),
     Row("aws", r"^packages/awsstage/", 0.5, together),
+    Row("aws", r"^tests/install/test_[a-e]", 0.5, together),
+    Row("aws", r"^tests/install/", 0.5, together),
+    Row("aws", r"^tests/(adapters|rehearsal/faults|rehearsal/simulated_aws)/", 0.5, together),
     Row("aws", r"", 0.5),
 )
 """The rules for all tests except unit tests. The first matching row applies."""
