@@ -5,6 +5,8 @@ them.
 applies the resources, then fails the update on an additional one.
 """
 
+import json
+
 import pytest
 from botocore.exceptions import ClientError
 
@@ -210,6 +212,17 @@ def test_a_parameter_is_updated_and_removed(stack, world):
     stack.deploy({"Original": build_ssm_parameter("new")})
     with pytest.raises(ClientError, match="ParameterNotFound"):
         world.client("ssm").get_parameter(Name=name)
+
+
+def test_a_keys_policy_is_updated_in_place(stack, world):
+    keys = set()
+    for action in ("kms:*", "kms:Put*"):
+        statement = {"Effect": "Allow", "Principal": "*", "Action": action, "Resource": "*"}
+        stack.deploy({"Key": resource("KMS::Key", KeyPolicy={"Statement": [statement]})})
+        keys.add(stack.physical_id("Key"))
+    (key,) = keys
+    found = world.client("kms").get_key_policy(KeyId=key, PolicyName="default")
+    assert json.loads(found["Policy"])["Statement"] == [statement]
 
 
 def test_an_alarms_threshold_is_updated(stack, world):

@@ -226,6 +226,13 @@ def _update_queue_policy(world: World, change: Change) -> None:
     world.client("sqs").set_queue_attributes(QueueUrl=change.physical_id, Attributes=policy)
 
 
+def _update_key_policy(world: World, change: Change) -> None:
+    policy = json.dumps(change.after["KeyPolicy"])
+    world.client("kms").put_key_policy(
+        KeyId=change.physical_id, PolicyName="default", Policy=policy
+    )
+
+
 def _update_build_project(world: World, change: Change) -> None:
     changed = change.new_values({})
     _call_api(world, "codebuild", "UpdateProject", {**changed, "Name": change.physical_id})
@@ -340,6 +347,7 @@ _UPDATERS: dict[str, tuple[str, Updater]] = {
         "AssumeRolePolicyDocument Description ManagedPolicyArns Policies Tags",
         _update_role,
     ),
+    "AWS::KMS::Key": ("KeyPolicy", _update_key_policy),
     "AWS::Lambda::Function": (
         " ".join([*_FUNCTION_DEFAULTS, "Code", "Handler", "Role", "Runtime"]),
         _update_function,
