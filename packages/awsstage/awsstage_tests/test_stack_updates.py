@@ -225,6 +225,17 @@ def test_a_keys_policy_is_updated_in_place(stack, world):
     assert json.loads(found["Policy"])["Statement"] == [statement]
 
 
+def test_a_topics_policy_is_updated_in_place(stack, world):
+    sns = world.client("sns")
+    topic = sns.create_topic(Name=stack.name)["TopicArn"]
+    for action in ("sns:Subscribe", "sns:Publish"):
+        statement = {"Effect": "Allow", "Principal": "*", "Action": action, "Resource": topic}
+        policy = {"Topics": [topic], "PolicyDocument": {"Statement": [statement]}}
+        stack.deploy({"Policy": resource("SNS::TopicPolicy", **policy)})
+    found = sns.get_topic_attributes(TopicArn=topic)["Attributes"]
+    assert json.loads(found["Policy"])["Statement"] == [statement]
+
+
 def test_an_alarms_threshold_is_updated(stack, world):
     metric = {"Namespace": "app", "MetricName": "Errors", "Statistic": "Sum", "Period": 60}
     rule = {"EvaluationPeriods": 1, "ComparisonOperator": "GreaterThanThreshold"}

@@ -226,6 +226,13 @@ def _update_queue_policy(world: World, change: Change) -> None:
     world.client("sqs").set_queue_attributes(QueueUrl=change.physical_id, Attributes=policy)
 
 
+def _update_topic_policy(world: World, change: Change) -> None:
+    policy = json.dumps(change.after["PolicyDocument"])
+    world.client("sns").set_topic_attributes(
+        TopicArn=change.physical_id, AttributeName="Policy", AttributeValue=policy
+    )
+
+
 def _update_key_policy(world: World, change: Change) -> None:
     policy = json.dumps(change.after["KeyPolicy"])
     world.client("kms").put_key_policy(
@@ -358,6 +365,7 @@ _UPDATERS: dict[str, tuple[str, Updater]] = {
         _build_updater("scheduler", "UpdateSchedule", "Name"),
     ),
     "AWS::SecretsManager::Secret": ("Description", _update_secret),
+    "AWS::SNS::TopicPolicy": ("PolicyDocument", _update_topic_policy),
     "AWS::SQS::QueuePolicy": ("PolicyDocument", _update_queue_policy),
     "AWS::SSM::Parameter": ("AllowedPattern Description Type Value", _update_parameter),
     "AWS::StepFunctions::StateMachine": (
