@@ -46,6 +46,7 @@ test:
 gate: test
 
 # Report the quick suite's line coverage, in the terminal and in build/coverage/html.
+# Child processes, such as CDK synthesis and the end-to-end deployment, aren't counted.
 coverage:
 	@sh scripts/setup.sh rehearsal infra workflows dev
 	$(RUN)/pytest $(PARALLEL) --cov --cov-report term --cov-report html $(ARGS)
