@@ -37,6 +37,8 @@ _DENIED = ("permission denied", "user name not found")
 """etcd's permission errors. They also come before sign-in if etcd maps certificates to
 users. The second is what 3.5.30 answers to a status."""
 _OLD_TOKEN = "invalid auth token"
+STALE_TOKEN = "revision of auth store is old"
+"""etcd's error if its users or roles changed after a JSON Web Token was issued."""
 _NO_USERS = "authentication is not enabled"
 """etcd's error if authentication is off: it refuses a token, and allows everything without."""
 _LEARNER = "not supported for learner"
@@ -233,7 +235,8 @@ def lacks_token(error: str) -> bool:
 
 
 def _wants_user(error: str, token: str) -> bool:
-    return any(text in error for text in (_NO_USER, _OLD_TOKEN, *(() if token else _DENIED)))
+    errors = (_NO_USER, _OLD_TOKEN, STALE_TOKEN, *(() if token else _DENIED))
+    return any(text in error for text in errors)
 
 
 # All data of an etcd cluster, as `etcdctl snapshot save` writes it.

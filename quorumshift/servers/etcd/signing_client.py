@@ -7,7 +7,7 @@ from typing import Any
 
 from quorumshift.adapters.connection import CallFailed, Deadline, Security
 from quorumshift.adapters.http import JsonResponse
-from quorumshift.servers.etcd.client import EtcdClient
+from quorumshift.servers.etcd.client import STALE_TOKEN, EtcdClient
 from quorumshift.servers.etcd.tokens import sign_root_token
 from quorumshift.servers.etcd.view import parse_int64
 
@@ -23,10 +23,9 @@ class SigningEtcdClient(EtcdClient):
     ) -> JsonResponse:
         """See :meth:`EtcdClient.post`."""
         self.refresh()
-        deadline = Deadline(seconds)
-        needs_revision = path.startswith(_KEY_PATHS)
-        revision = self._fetch_auth_revision(address, deadline) if needs_revision else 1
-        response = self._send(address, path, body, deadline.remaining(), self._sign(revision))
+        if path.startswith(_KEY_PATHS):
+            return self._post_with_auth_revision(address, path, body, Deadline(seconds))
+        response = self._send(address, path, body, seconds, self._sign())
         if path == _STATUS and response.ok and not response.body.get("isLearner"):
             self._voters.pop(address, None)  # so that the latest one comes last
             self._voters[address] = None
@@ -41,6 +40,20 @@ class SigningEtcdClient(EtcdClient):
         """Report no refusal, because reading a key needs a quorum. A wrong token key shows in the
         member's status, or in :meth:`refusal_of_changes`."""
         return ""
+
+    def _post_with_auth_revision(
+        self, address: str, path: str, body: Mapping[str, object], deadline: Deadline
+    ) -> JsonResponse:
+        """If the users change after we read their revision, etcd refuses the request without
+        applying it. Then sign the request for the new revision."""
+        revision = self._fetch_auth_revision(address, deadline)
+        while True:
+            response = self._send(address, path, body, deadline.remaining(), self._sign(revision))
+            if STALE_TOKEN not in response.message:
+                return response
+            refused, revision = revision, self._fetch_auth_revision(address, deadline)
+            if revision <= refused:
+                return response
 
     def _sign(self, auth_revision: int = 1) -> Security:
         token = sign_root_token(self._access.known.token_key, auth_revision)
