@@ -78,8 +78,8 @@ def plan_overwrite(
         "task."
     )
     costs = [
-        f"{describe_lost_writes(snapshot)}, including changes to users and roles.",
-        "Clients' watches, caches and logins. Restart the clients afterwards.",
+        f"{describe_lost_writes(snapshot)}, including any changes to users and roles.",
+        "Clients' caches, and any watches and logins. Restart the clients afterwards.",
     ]
     if cluster.read_replicas:
         costs.append(
@@ -115,7 +115,7 @@ def plan_continuation(
         f"{restore.cause}. This command will finish it, or bring the previous data back if it "
         "can't.",
         address=leader.address if leader else "",
-        costs=(f"{describe_lost_writes(snapshot)}, including changes to users and roles.",),
+        costs=(f"{describe_lost_writes(snapshot)}, including any changes to users and roles.",),
         snapshot=snapshot,
         can_be_saved=restore.fence is None,
         overwrites=True,

@@ -10,7 +10,8 @@ from quorumshift.report.render.snapshots import format_restore_page, format_snap
 
 _VERIFY_FIRST = "Do not deploy until `quorumshift verify` reports that the cluster is healthy."
 _RESTART_CLIENTS = (
-    "Restart your clients, because their watches, locks and logins belong to the previous cluster."
+    "Restart your clients, because their caches, and any watches, locks and logins, belong to the "
+    "previous cluster."
 )
 
 
