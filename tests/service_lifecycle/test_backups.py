@@ -10,7 +10,7 @@ import re
 import subprocess
 import sys
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 
 import pytest
@@ -19,7 +19,7 @@ from tests.service_lifecycle.restoring import call_etcd, list_keys
 from tests.service_lifecycle.terminal import Terminal
 from tests.service_lifecycle.test_outages import lose_every_task, wait_until
 
-MINUTES = 123
+MINUTES, MINUTE = 123, timedelta(minutes=1)
 QUOTA, LARGE_VALUE = 8_000_000, "x" * 100_000
 
 
@@ -34,6 +34,20 @@ def test_following_the_alert_saves_the_starters_data(trouble, engine, tmp_path):
 
 def encode(text):
     return base64.b64encode(text.encode()).decode()
+
+
+def age_by_a_minute(objects, key):
+    """Change a moto object's upload time, and the time in its key if it's a scheduled snapshot."""
+    versions = objects.getlist(key)
+    del objects[key]
+    if key.startswith("daily/"):
+        folder, _, file = key.rpartition("/")
+        saved_at = datetime.fromisoformat(file.removesuffix(".db")) - MINUTE
+        key = f"{folder}/{saved_at:%Y%m%dT%H%M%SZ}.db"
+    for version in versions:
+        version.name = key
+        version.last_modified -= MINUTE
+    objects.setlist(key, versions)
 
 
 class Service:
@@ -83,8 +97,8 @@ class Service:
         from awsstage.core.world import ACCOUNT
 
         for name, bucket in s3_backends[ACCOUNT]["global"].buckets.items():
-            for key in bucket.keys.values() if "snapshot" in name else ():
-                key.last_modified -= timedelta(minutes=1)
+            for key in sorted(bucket.keys) if "snapshot" in name else ():
+                age_by_a_minute(bucket.keys, key)
         record = self._open_backup_record()
         last = record.read()
         times = ("at", "current_at", "retry_at")
