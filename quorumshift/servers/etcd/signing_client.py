@@ -44,8 +44,8 @@ class SigningEtcdClient(EtcdClient):
     def _post_with_auth_revision(
         self, address: str, path: str, body: Mapping[str, object], deadline: Deadline
     ) -> JsonResponse:
-        """If the users change after we read their revision, etcd refuses the request without
-        applying it. Then sign the request for the new revision."""
+        """Send the request with a token for the current auth revision. If the users change first,
+        etcd refuses the request without applying it, so we send it again with a new token."""
         revision = self._fetch_auth_revision(address, deadline)
         while True:
             response = self._send(address, path, body, deadline.remaining(), self._sign(revision))
