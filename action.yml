@@ -94,6 +94,11 @@ inputs:
       Set to true to deploy even if old nodes are missing or unhealthy, provided that they have a
       quorum. Blue/green also accepts a full database, or a service in which no task has any data.
     default: ""
+  accept-data-loss:
+    description: >-
+      Set to true to skip the test restore of your own Raft server, and to continue even if the new
+      tasks get different data than the old ones have. Whatever they lack is lost.
+    default: ""
   when-busy:
     description: >-
       What to do if another deployment is running: fail (the default), skip or replace. With
@@ -209,6 +214,7 @@ runs:
         QUORUMSHIFT_EVERY_NODE: ${{ inputs.every-node }}
         QUORUMSHIFT_IGNORE_FIRING_ALARMS: ${{ inputs.ignore-firing-alarms }}
         QUORUMSHIFT_ALLOW_DEGRADED: ${{ inputs.allow-degraded }}
+        QUORUMSHIFT_ACCEPT_DATA_LOSS: ${{ inputs.accept-data-loss }}
         QUORUMSHIFT_WHEN_BUSY: ${{ inputs.when-busy }}
         QUORUMSHIFT_WAIT: ${{ inputs.wait }}
         QUORUMSHIFT_OUTCOME: ${{ inputs.outcome }}

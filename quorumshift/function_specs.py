@@ -66,7 +66,7 @@ class FunctionSpec:
     ``timeout_seconds``: the Lambda timeout. The state's timeout is a little longer, so that the
     error comes from Lambda and names the function.
     ``memory``: in megabytes, and at most 512, which is all that some new accounts allow. The
-    functions that save and restore snapshots get ``functions.snapshot_memory`` instead.
+    functions that save, test and restore snapshots get ``functions.snapshot_memory`` instead.
     ``reserved``: the reserved concurrency, or 0 for none. This many invocations can run at once
     however busy the account is, and no more.
     ``role``: functions with the same value share an IAM role and a log group. If it's empty, the
@@ -172,6 +172,7 @@ NOTIFY_SECONDS = 10
 MAX_LAMBDA_TIMEOUT_SECONDS = 900
 """Lambda's maximum timeout, for functions that keep retrying while AWS is unreachable
 (``quorumshift/usecases/retries.py``)."""
+AFTER_INSTALL = "AfterInstall"
 _RESERVED_CONCURRENCY = 2
 """For functions that can't wait: CodeDeploy gives a hook an hour, and the watchdog acts when other
 functions have failed. It covers the current deployment and an earlier one that hasn't ended."""
@@ -342,7 +343,7 @@ _HOOKS = tuple(
             reaches_nodes=True,
         ),
         FunctionSpec(
-            "AfterInstall",
+            AFTER_INSTALL,
             (*READ_TASKS, *LOCK_TASKS, Need.READ_DEPLOYMENT, *_ANSWER_HOOK),
             "Checks that every green task is running, healthy and not yet a voter",
             reaches_nodes=True,
@@ -562,7 +563,8 @@ def build_configured_specs(configuration: Configuration) -> dict[str, FunctionSp
     engine: HasFunctions = choices.engine_package(configuration.deployment.engine).ENGINE
     unused = engine.functions.unused(configuration)
     specs = {name: spec for name, spec in build_engine_specs(engine).items() if name not in unused}
-    for name in specs.keys() & {SAVE_SNAPSHOT, RECOVER}:
+    testers = [AFTER_INSTALL] if configuration.tests_restores else []
+    for name in specs.keys() & {SAVE_SNAPSHOT, RECOVER, *testers}:
         specs[name] = replace(specs[name], memory=configuration.functions.snapshot_memory)
     if not configuration.reaches_nodes:
         specs = {name: replace(spec, reaches_nodes=False) for name, spec in specs.items()}

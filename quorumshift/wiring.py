@@ -60,6 +60,7 @@ if TYPE_CHECKING:
         MemberRestart,
         RaftControl,
         RestoreInspector,
+        RestoreTester,
         TaskChecks,
     )
     from quorumshift.ports.system import Clock, Journal, Notifier, SentMessages, Storage
@@ -67,6 +68,7 @@ if TYPE_CHECKING:
     from quorumshift.ports.traffic import Probe
     from quorumshift.servers.base import ServerKind
     from quorumshift.usecases.approvals import ApprovalGate, Approver
+    from quorumshift.usecases.backup_test import BackupTest
     from quorumshift.usecases.blue_repair import BlueRepair
     from quorumshift.usecases.bootstrap import Bootstrapper
     from quorumshift.usecases.client_check import LeaderTrial
@@ -899,6 +901,20 @@ class Wiring:
         return LeaderTrial(requests, self.raft, self.clock)
 
     @cached_property
+    def restore_tester(self) -> RestoreTester | None:
+        """Has a node test a snapshot, or is ``None`` unless the team writes the server."""
+        return self.server_kind.restore_tester(self.settings, self.access)
+
+    @property
+    def _backup_test(self) -> BackupTest | None:
+        from quorumshift.usecases.backup_test import BackupTest
+
+        if not self.restore_tester:
+            return None
+        store = self._saved if self.settings.snapshots else None
+        return BackupTest(store, self.restore_tester, self.clock, self.settings.requires_checksums)
+
+    @cached_property
     def checks(self) -> HookChecks:
         from quorumshift.adapters.aws.checks import CloudWatchMetrics
         from quorumshift.usecases.hook_checks import HookChecks, LoadTestSettings, ServiceEndpoints
@@ -936,6 +952,7 @@ class Wiring:
                 settings.trial_requests, settings.trial_seconds, settings.trial_p99_ms
             ),
             custom_checks=self.own_checks,
+            backup_test=self._backup_test,
         )
 
     # What only commands use.

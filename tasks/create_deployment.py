@@ -6,6 +6,7 @@ from quorumshift.domain.deployment.empty_start import move_approval_before_traff
 from quorumshift.domain.deployment.metadata import build_metadata
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import to_json
+from quorumshift.usecases.required_safeguards import may_roll_back
 from tasks.wiring import answers_ping, wiring
 
 
@@ -24,6 +25,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         execution.id, execution.start_time, supersedes=state.supersedes_handover
     )
     revision, approval = state.revision, request.approval
+    is_urgent = may_roll_back(request, revision) or bool(request.ignore_firing_alarms)
     # The mark is stored in the deployment, so that hooks can read its execution and options.
     mark = build_metadata(
         execution.id,
@@ -36,6 +38,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         ignores_all_alarms=request.ignore_alarms,
         allows_degraded=state.allows_degraded,
         starts_empty=state.starts_empty,
+        is_urgent=is_urgent and app.settings.tests_restores,
+        accepts_data_loss=bool(request.accept_data_loss),
     )
     # Without a cluster, a gradual shift would only prolong the outage.
     shift = app.blue_green.all_at_once if state.starts_empty else request.deployment_config

@@ -36,6 +36,9 @@ on:
       allow-degraded:
         description: Deploy even if old nodes are missing or unhealthy
         type: boolean
+      accept-data-loss:
+        description: Continue even if the new tasks lack data that the old ones have
+        type: boolean
       skip-pre-deploy:
         description: Skip the pre-deploy steps. Allowed only if the image is unchanged
         type: boolean
@@ -120,6 +123,7 @@ jobs:
           deployment-config: ${{ inputs.deployment-config }}
           ignore-firing-alarms: ${{ inputs.ignore-firing-alarms }}
           allow-degraded: ${{ inputs.allow-degraded }}
+          accept-data-loss: ${{ inputs.accept-data-loss }}
           skip-pre-deploy: ${{ inputs.skip-pre-deploy }}
       # Upload the HTML report. Anyone with read access to the repository can open it.
       - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2

@@ -256,8 +256,13 @@ class Functions(Construct):
             verb = "ModifyRule" if configuration.created_for_ecs else "ModifyListener"
             statements.append(allow(f"elasticloadbalancing:{verb}", *self._own_routes))
         if bucket := self._snapshots:
-            has_schedule = bool(configuration.raft.daily_snapshot_days)
-            statements += allow_snapshots(arns, bucket, spec.name, has_schedule=has_schedule)
+            statements += allow_snapshots(
+                arns,
+                bucket,
+                spec.name,
+                has_schedule=bool(configuration.raft.daily_snapshot_days),
+                tests_restores=configuration.tests_restores,
+            )
         functions = configuration.check_functions(pre_deploy=spec.name == RUN_PRE_DEPLOY)
         if functions and spec.name in (*self._engine.run_checks, RUN_PRE_DEPLOY):
             asked = [arns.own_function(one) for one in functions]

@@ -6,7 +6,9 @@ from typing import Any
 from aws_cdk import Aws
 
 from quorumshift.domain.snapshots.occasions import RESTORED_FOLDER
+from quorumshift.domain.snapshots.restore_test import TEST_RECORD_KEY
 from quorumshift.domain.snapshots.retention import DAILY
+from quorumshift.function_specs import AFTER_INSTALL
 from quorumshift.names import RECOVER
 from quorumshift.states import SAVE_SNAPSHOT
 
@@ -16,7 +18,7 @@ _UPLOAD = ("AbortMultipartUpload", "PutObject")
 
 
 def allow_snapshots(
-    arns: Arns, bucket: str, function: str, *, has_schedule: bool
+    arns: Arns, bucket: str, function: str, *, has_schedule: bool, tests_restores: bool
 ) -> Iterator[dict[str, Any]]:
     """Yield the statements that a Lambda function needs to save or restore snapshots, if any."""
     if function == SAVE_SNAPSHOT:
@@ -27,6 +29,9 @@ def allow_snapshots(
     elif function == RECOVER:  # it saves the restored data, and can't overwrite the others
         resources = {"GetObject": arns.objects(bucket), "ListBucket": arns.bucket(bucket)}
         resources |= dict.fromkeys(_UPLOAD, arns.objects(bucket, f"*/{RESTORED_FOLDER}/"))
+    elif function == AFTER_INSTALL and tests_restores:
+        resources = {"GetObject": arns.objects(bucket), "ListBucket": arns.bucket(bucket)}
+        resources["PutObject"] = arns.objects(bucket, TEST_RECORD_KEY)
     else:
         return
     # If somebody deletes the bucket, another account could make one with the same name.

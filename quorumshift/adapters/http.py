@@ -68,9 +68,10 @@ class JsonResponse:
 
 @dataclass(frozen=True, slots=True)
 class Upload:
-    """A file to send. ``size``: in bytes. Whatever ``pieces`` raises reaches the caller."""
+    """A file to send. ``size``: in bytes, or ``None`` to send it in chunks. Whatever ``pieces``
+    raises reaches the caller."""
 
-    size: int
+    size: int | None
     pieces: Iterable[bytes]
 
 
@@ -192,10 +193,9 @@ def _request_once(
     with contextlib.closing(connection), awaiting_reply(port, seconds):
         sock.settimeout(deadline.timeout())
         if isinstance(body, Upload):
-            all_headers |= {
-                "Content-Type": "application/octet-stream",
-                "Content-Length": str(body.size),
-            }
+            all_headers["Content-Type"] = "application/octet-stream"
+            if body.size is not None:
+                all_headers["Content-Length"] = str(body.size)
             connection.request(
                 method, path, _iterate_with_deadline(sock, body.pieces, deadline), all_headers
             )
@@ -274,7 +274,7 @@ def _transfer(
 ) -> Iterator[http.client.HTTPResponse]:
     """Send a :func:`request` that may take minutes. Raises ``Stalled`` if the peer goes silent."""
     deadline, reply_seconds = Deadline(seconds), math.inf
-    if isinstance(body, Upload):
+    if isinstance(body, Upload) and body.size is not None:
         reply_seconds = STALL_SECONDS + body.size / _SLOWEST_LOAD_BYTES_PER_SECOND
     try:
         with request(

@@ -322,9 +322,9 @@ class Functions:
     concurrency quota may be too low for these reservations. ``quorumshift doctor`` checks the
     quota."""
     snapshot_memory: int = key(DEFAULT_MEGABYTES, effect=SAFE, least=DEFAULT_MEGABYTES, most=10_240)
-    """The memory, in MB, of the two functions that save and restore snapshots. Lambda allocates CPU
-    in proportion to memory, so set this to 1769 (a whole vCPU) if your snapshots are larger than
-    2 GB. Some new AWS accounts allow only 512. See docs/guides/recovery.md."""
+    """The memory, in MB, of the functions that save, test and restore snapshots. Lambda allocates
+    CPU in proportion to memory, so set this to 1769 (a whole vCPU) if your snapshots are larger
+    than 2 GB. Some new AWS accounts allow only 512. See docs/guides/recovery.md."""
 
 
 @dataclass(frozen=True, slots=True)

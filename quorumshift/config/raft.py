@@ -166,13 +166,17 @@ class Raft:
     drain_connections: int = key(_DEFAULTS.drain_connections, effect=SAFE, least=0, most=1_000_000)
     drain_minutes: int = key(_DEFAULTS.drain_minutes, effect=SAFE, least=0, most=30)
     reconcile: bool = key(_DEFAULTS.reconcile, effect=CHECKED)
-    snapshot_days: int = key(0, effect=SAFE, least=0, most=3650)
+    snapshot_days: int = key(UnsetInt(0), effect=SAFE, least=0, most=3650)
     """Saves snapshots of the cluster's data on a schedule and before each deployment, and keeps
     them for this many days. If it's 0, no snapshots are saved. Lowering it also expires existing
     snapshots sooner."""
     snapshot_daily: bool | None = keyword(None, effect=SAFE)
     """Set this to ``false`` to turn off the scheduled snapshots, which are otherwise saved every 5
     to 60 minutes if ``snapshot_days`` is set. Even the latest one then expires."""
+    checksums: bool = keyword(False, effect=SAFE)
+    """Requires your own server to report checksums and to test-restore snapshots. Otherwise,
+    ``install`` fails, and a release is rolled back. ``init`` sets this key. Without it, a
+    deployment only reports what it couldn't check. See docs/servers/copies.md."""
     guessed: bool = keyword(False, effect=SAFE)
     """``init`` adds this key when it had to guess the ``[raft]`` settings. ``doctor`` fails until
     you've reviewed the settings and removed the key."""
@@ -183,6 +187,11 @@ class Raft:
     def daily_snapshot_days(self) -> int:
         """How long scheduled snapshots are kept, or 0 if they're turned off."""
         return 0 if self.snapshot_daily is False else self.snapshot_days
+
+    @property
+    def declines_backups(self) -> bool:
+        """Whether ``snapshot_days`` is set to 0, and not merely omitted."""
+        return not (self.snapshot_days or isinstance(self.snapshot_days, UnsetInt))
 
     @property
     def recovery_ports(self) -> tuple[int, ...]:

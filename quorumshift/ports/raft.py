@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.unfinished_restore import Fence
     from quorumshift.domain.cluster.warnings import DatabaseUsage
     from quorumshift.domain.reconciler.bootstrap import BootstrapRecord, Statuses
+    from quorumshift.domain.snapshots.restore_test import RestoreReply
     from quorumshift.domain.snapshots.retention import SavedSnapshot
 
 
@@ -184,8 +185,24 @@ class SnapshotSource(Protocol):
 
     def snapshot(self, address: str, seconds: float) -> Iterator[bytes]:
         """Stream a snapshot of the member at ``address``. After the last piece, size and hash
-        are verified. Raises ``Transient``, and ``SnapshotFailed`` if it takes longer than
-        ``seconds``."""
+        are verified. The first piece may be a ``SnapshotHeader``. Raises ``Transient``, and
+        ``SnapshotFailed`` if it takes longer than ``seconds``."""
+
+
+class RestoreTester(Protocol):
+    """Has a node test-restore a snapshot (``domain/snapshots/restore_test.py``). No method
+    raises."""
+
+    def probe(self, address: str) -> RestoreReply | None:
+        """Return why this node wouldn't run a test now, or ``None`` if it would."""
+
+    def test(
+        self, address: str, pieces: Iterable[bytes], seconds: float, size: int | None = None
+    ) -> RestoreReply:
+        """Send a snapshot to this node. Its ``SnapshotHeader`` gives the original's checksums."""
+
+    def test_copy(self, source: str, address: str, seconds: float) -> RestoreReply:
+        """Stream a new snapshot of the member at ``source`` to the node at ``address``."""
 
 
 class SnapshotStore(Protocol):
@@ -206,6 +223,13 @@ class SnapshotStore(Protocol):
 
     def read_range(self, location: str, start: int, size: int) -> bytes:
         """Return up to ``size`` bytes of a snapshot. Raises like :meth:`read`."""
+
+
+class TestedSnapshots(SnapshotStore, Protocol):
+    """Also remembers when a snapshot was last test-restored."""
+
+    def record_test_restore(self, location: str) -> None:
+        """Record that this snapshot has just passed. Raises ``SnapshotFailed`` or ``Transient``."""
 
 
 class BootstrapStore(Protocol):

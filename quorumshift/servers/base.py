@@ -24,7 +24,13 @@ if TYPE_CHECKING:
     from quorumshift.domain.handover.steps import StepKind
     from quorumshift.domain.outage_risks import Outage
     from quorumshift.domain.upgrades import IrreversibleUpgrades
-    from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource, TaskChecks
+    from quorumshift.ports.raft import (
+        CheckedRaft,
+        RaftControl,
+        RestoreTester,
+        SnapshotSource,
+        TaskChecks,
+    )
     from quorumshift.probe.nodes import Nodes
 
     AwsClients = Callable[[str], Client]
@@ -153,6 +159,10 @@ class ServerKind:
         """Return the source of the cluster's snapshots. Only a kind that accepts
         ``raft.snapshot_days`` needs one."""
         raise NotImplementedError
+
+    def restore_tester(self, settings: Settings, access: Access) -> RestoreTester | None:
+        """Return the client that has a node test a snapshot, if the server ``is_own_code``."""
+        return None
 
     def try_client_secret(
         self, settings: Settings, access: Access, secret: Mapping[str, str], nodes: Sequence[str]

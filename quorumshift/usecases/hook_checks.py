@@ -5,6 +5,7 @@ certificate for the users' host name, so it finds an expired certificate before 
 """
 
 import contextlib
+import math
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
@@ -20,6 +21,7 @@ from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.domain.recovery.launchers import Launchers
 from quorumshift.domain.serialization import to_json
+from quorumshift.domain.snapshots.restore_test import UNCHECKED
 from quorumshift.domain.upgrades import (
     IrreversibleUpgrades,
     compare_releases,
@@ -30,6 +32,7 @@ from quorumshift.ports.raft import TaskChecks
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import ImageResolver, TaskDefinitions, TaskDiscovery
 from quorumshift.ports.traffic import Probe, TrialRoute
+from quorumshift.usecases.backup_test import BackupTest
 from quorumshift.usecases.custom_checks import CustomCheckRunner
 from quorumshift.usecases.listener_switch import ListenerSwitch
 from quorumshift.usecases.observer import PAUSE, HealthCheck, Observer
@@ -96,6 +99,7 @@ class HookChecks:
     upgrades: IrreversibleUpgrades | None = None
     fetch_launchers: Callable[[Sequence[str]], Launchers] | None = None
     tasks: TaskChecks | None = None
+    backup_test: BackupTest | None = None
 
     @property
     def _requests(self) -> TrialRequests:
@@ -125,9 +129,10 @@ class HookChecks:
             evidence={**result.evidence, "locked": locked},
         )
 
-    def after_install(self, deployment: str) -> HookResult:
+    def after_install(self, deployment: str, test_deadline: float = math.inf) -> HookResult:
         """Wait until every green task is running, stable and healthy. Fail at once if one is a
-        voter, and afterwards if their image is an upgrade that must be refused."""
+        voter, and afterwards if their image is an upgrade that must be refused. Then have a team's
+        own server test-restore the latest backup, by ``test_deadline`` (epoch seconds)."""
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
         while True:
             cluster = self.observer.observe(deployment)
@@ -153,6 +158,14 @@ class HookChecks:
             **_serialize_evidence(HealthCheck(cluster, assess_health(cluster, self.policy))),
             "green": {node.address: node.role.value for node in green},
         }
+        if not problem and self.backup_test:
+            details = self.deployments.describe_briefly(deployment)
+            verdict = self.backup_test.run(details, cluster, test_deadline)
+            success_message += f" {verdict.reason}"
+            if not verdict.passed:
+                problem = verdict.reason
+            elif not verdict.is_proven:
+                evidence[UNCHECKED] = verdict.reason
         return HookResult("AfterInstall", not problem, problem or success_message, evidence)
 
     def after_allow_test_traffic(self, deployment: str) -> HookResult:

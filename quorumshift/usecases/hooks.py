@@ -1,5 +1,6 @@
 """Returns a result for every hook invocation, whatever happens, and logs its evidence."""
 
+import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -28,6 +29,7 @@ class HookInvocation:
     ``request_details``: the request's options as ECS passes them, which it may not show again.
     ``allows_degraded``: the deployment was requested with ``allowDegraded``.
     ``starts_empty``: no task had any Raft data when the deployment started.
+    ``deadline``: when a slow check must end so that its result can still be sent, in epoch seconds.
     """
 
     deployment: str
@@ -36,6 +38,7 @@ class HookInvocation:
     request_details: Mapping[str, Any] = field(default_factory=dict)
     allows_degraded: bool = False
     starts_empty: bool = False
+    deadline: float = math.inf
 
     @classmethod
     def from_event(cls, event: Any) -> HookInvocation:

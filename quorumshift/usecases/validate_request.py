@@ -15,7 +15,7 @@ from quorumshift.domain.deployment.budgets import (
     choose_poll_seconds,
     list_pre_deploy_loops,
 )
-from quorumshift.domain.errors import DeploymentsFrozen
+from quorumshift.domain.errors import DeploymentsFrozen, InvalidRequest
 from quorumshift.domain.execution_state import CommandStep
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.request.request import (
@@ -48,6 +48,11 @@ class RequestValidator:
         """
         settings = self.settings
         request = self._parse_request(execution_input)
+        if request.accept_data_loss and not settings.tests_restores:
+            raise InvalidRequest(
+                "acceptDataLoss: applies only to blue/green deployments of your own Raft server; "
+                "omit it"
+            )
         safeguards = safeguards_of_settings(settings)
         require_safeguards_for_image(request, settings)
         freeze = why_frozen(settings.freezes, settings.freeze_time_zone, self.clock.now())

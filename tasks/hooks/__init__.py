@@ -9,7 +9,7 @@ from quorumshift.engines.blue_green import Hook, require_blue_green
 from quorumshift.usecases.empty_start_checks import EmptyStartChecks
 from quorumshift.usecases.hook_checks import HookChecks
 from quorumshift.usecases.hooks import HookInvocation, record_result, run_hook
-from quorumshift.usecases.retries import describe_hook_deployment
+from quorumshift.usecases.retries import RESERVE_SECONDS, describe_hook_deployment
 from quorumshift.wiring import Wiring
 from tasks.wiring import (
     Handler,
@@ -21,6 +21,9 @@ from tasks.wiring import (
     retry_budget,
     wiring,
 )
+
+_ANSWER_SECONDS = 45.0
+"""What a hook keeps of its time for logging and sending its result."""
 
 
 def choose_checks(app: Wiring, invocation: HookInvocation) -> HookChecks | EmptyStartChecks:
@@ -83,6 +86,9 @@ def build_hook_handler(
             """Run the check with retries, then record and report its result."""
             answers = hook_answers()
             retries = retry_budget(context)
+            invocation = replace(
+                invocation, deadline=retries.until + RESERVE_SECONDS - _ANSWER_SECONDS
+            )
             return run_hook(
                 stage, invocation, answers, evidence, lambda _: run_check(invocation), retries
             )

@@ -1,4 +1,5 @@
-"""Hook ``AfterInstall``: checks that every green task runs, is healthy and has no vote."""
+"""Hook ``AfterInstall``: checks that every green task runs, is healthy and has no vote. A team's
+own server must also test-restore the latest backup."""
 
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.usecases.hooks import HookInvocation
@@ -8,7 +9,7 @@ from tasks.hooks import build_hook_handler
 
 def _check_green_tasks(app: Wiring, invocation: HookInvocation) -> HookResult:
     """Check that every green task is running and healthy, and that none is a voter yet."""
-    return app.checks.after_install(invocation.deployment)
+    return app.checks.after_install(invocation.deployment, invocation.deadline)
 
 
 handler = build_hook_handler("AfterInstall", _check_green_tasks)

@@ -3,7 +3,10 @@
 import base64
 import contextlib
 import hashlib
+import json
 from collections.abc import Iterable, Iterator, Mapping
+from datetime import datetime
+from itertools import chain
 from typing import Any
 
 from botocore.exceptions import BotoCoreError, ClientError
@@ -12,6 +15,7 @@ from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, p
 from quorumshift.domain.deleted_resources import RECREATE
 from quorumshift.domain.errors import QuorumshiftError, SnapshotFailed, Transient
 from quorumshift.domain.snapshots.provenance import StoredFile, identify_snapshots
+from quorumshift.domain.snapshots.restore_test import TEST_RECORD_KEY, SnapshotHeader
 from quorumshift.domain.snapshots.retention import SavedSnapshot
 
 PART_BYTES = 8 << 20
@@ -20,10 +24,12 @@ PART_BYTES = 8 << 20
 
 PIECE_BYTES = 1 << 20
 _CHECKSUM = "SHA256"
+_STATE_CHECKSUMS = "raft-checksums"
+"""The metadata key of a ``SnapshotHeader``'s checksums."""
 
 
 class SnapshotBucket:
-    """Implements ``ports.SnapshotStore``. An object appears in S3 only when its upload is
+    """Implements ``ports.TestedSnapshots``. An object appears in S3 only when its upload is
     completed."""
 
     def __init__(self, s3: Any, bucket: str) -> None:
@@ -56,9 +62,23 @@ class SnapshotBucket:
                 optional=True,  # an empty bucket's response has no "Contents"
                 Bucket=self._bucket,
             )
-            return identify_snapshots(self._bucket, map(_parse_listed_object, objects))
+            files = (entry for entry in objects if entry["Key"] != TEST_RECORD_KEY)
+            return identify_snapshots(self._bucket, map(_parse_listed_object, files))
         except ClientError as error:
             raise _build_read_error(f"s3://{self._bucket}", error) from error
+
+    def record_test_restore(self, location: str) -> None:
+        """Record the test as an object, whose time anyone who lists the snapshots can read."""
+        try:
+            self._s3.put_object(Bucket=self._bucket, Key=TEST_RECORD_KEY, Body=location.encode())
+        except ClientError as error:
+            raise SnapshotFailed(aws_error_message(error)) from error
+
+    def find_last_test_restore(self) -> datetime | None:
+        """Return when a snapshot last passed a test restore, if ever."""
+        listing = self._s3.list_objects_v2(Bucket=self._bucket, Prefix=TEST_RECORD_KEY, MaxKeys=1)
+        records = (one for one in listing.get("Contents", ()) if one["Key"] == TEST_RECORD_KEY)
+        return next((record["LastModified"] for record in records), None)
 
     def delete(self, location: str) -> None:
         """Delete the snapshot at an ``s3://`` URL."""
@@ -81,23 +101,32 @@ class SnapshotBucket:
     def _download(self, location: str, **options: str) -> Iterator[bytes]:
         name = location.removeprefix(f"s3://{self._bucket}/")
         try:
-            body = self._s3.get_object(Bucket=self._bucket, Key=name, **options)["Body"]
+            response = self._s3.get_object(Bucket=self._bucket, Key=name, **options)
         except ClientError as error:
             raise _build_read_error(location, error) from error
+        if checksums := response.get("Metadata", {}).get(_STATE_CHECKSUMS):
+            yield SnapshotHeader.of(json.loads(checksums))
         try:
-            yield from body.iter_chunks(PIECE_BYTES)
+            yield from response["Body"].iter_chunks(PIECE_BYTES)
         except (BotoCoreError, OSError) as error:
             raise Transient(f"the download of {location} was interrupted: {error}") from error
 
     def _upload(self, name: str, pieces: Iterable[bytes]) -> int:
         """Upload in parts and return the size in bytes. Abort the upload on any failure."""
         destination = {"Bucket": self._bucket, "Key": name}
-        new_upload = self._s3.create_multipart_upload(**destination, ChecksumAlgorithm=_CHECKSUM)
+        pieces = iter(pieces)
+        first = next(pieces, b"")
+        metadata = {}
+        if isinstance(first, SnapshotHeader):
+            metadata[_STATE_CHECKSUMS] = json.dumps(first.checksums)
+        new_upload = self._s3.create_multipart_upload(
+            **destination, ChecksumAlgorithm=_CHECKSUM, Metadata=metadata
+        )
         upload = {**destination, "UploadId": new_upload["UploadId"]}
         size = 0
         parts = []
         try:
-            for number, part in enumerate(_group_into_parts(pieces), 1):
+            for number, part in enumerate(_group_into_parts(chain([first], pieces)), 1):
                 digest = base64.b64encode(hashlib.sha256(part).digest()).decode()
                 response = self._s3.upload_part(
                     **upload, PartNumber=number, Body=part, ChecksumSHA256=digest

@@ -203,6 +203,8 @@ def _request(environment: Mapping[str, str]) -> dict[str, object]:
         request["ignoreFiringAlarms"] = True
     if _flag(environment, "allow-degraded"):
         request["allowDegraded"] = True
+    if _flag(environment, "accept-data-loss"):
+        request["acceptDataLoss"] = True
     if when_busy := environment.get("QUORUMSHIFT_WHEN_BUSY", "").strip():
         if when_busy not in WHEN_BUSY:
             raise BadInput(f"when-busy: {when_busy!r} is not valid; use fail, skip or replace")

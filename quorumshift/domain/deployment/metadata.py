@@ -30,6 +30,9 @@ _DEGRADED = "relaxed"
 """Stands for ``allowDegraded``. With a longer word, the metadata might not fit in a description."""
 _EMPTY = "empty"
 """Always fits in a description, because such a deployment lists no alarm IDs."""
+_URGENT = "urgent"
+"""``_DEGRADED`` implies it, so a description never has both."""
+_LOSS = "loss"
 _APPROVAL_WORDS = {BEFORE_TRAFFIC: "approval", BEFORE_HANDOVER: "handover-approval"}
 
 
@@ -47,6 +50,9 @@ class DeploymentMetadata(KeepsUnknownKeys):
     ``ignored_alarm_ids``: the ``alarm_id`` of each alarm that doesn't roll the deployment back.
     ``allows_degraded``: the old nodes need only a quorum.
     ``starts_empty``: no task had any Raft data, so there is no handover.
+    ``is_urgent``: a rollback or a fix during an outage, which a test restore that can't run doesn't
+    block.
+    ``accepts_data_loss``: the new nodes need not have the same data as the old ones.
     """
 
     execution: str
@@ -59,6 +65,8 @@ class DeploymentMetadata(KeepsUnknownKeys):
     ignored_alarm_ids: tuple[str, ...] = ()
     allows_degraded: bool = False
     starts_empty: bool = False
+    is_urgent: bool = False
+    accepts_data_loss: bool = False
 
     @property
     def may_be_unsafe_to_roll_back(self) -> bool:
@@ -83,6 +91,8 @@ def build_metadata(
     ignores_all_alarms: bool = False,
     allows_degraded: bool = False,
     starts_empty: bool = False,
+    is_urgent: bool = False,
+    accepts_data_loss: bool = False,
 ) -> DeploymentMetadata:
     """Build the metadata for an execution that deploys ``task_definition`` over the revision
     ``replaces``. All three are ARNs. The old revision is recorded only if it's in the same family.
@@ -109,6 +119,8 @@ def build_metadata(
         ignored_alarm_ids=alarm_ids,
         allows_degraded=allows_degraded,
         starts_empty=starts_empty,
+        is_urgent=is_urgent or allows_degraded,
+        accepts_data_loss=accepts_data_loss,
     )
 
 
@@ -135,7 +147,9 @@ def append_metadata(description: str, metadata: DeploymentMetadata) -> str:
     )
     degraded = f" {_DEGRADED}" if metadata.allows_degraded else ""
     empty = f" {_EMPTY}" if metadata.starts_empty else ""
-    options = f"{one_way}{approvals}{digest}{ignores}{degraded}{empty}"
+    urgent = f" {_URGENT}" if metadata.is_urgent and not degraded else ""
+    loss = f" {_LOSS}" if metadata.accepts_data_loss else ""
+    options = f"{one_way}{approvals}{digest}{ignores}{degraded}{empty}{urgent}{loss}"
     tail = f"[quorumshift {metadata.execution} r{metadata.revision}{previous}{options}]"
     head = description[: max(0, MAX_CODEDEPLOY_DESCRIPTION_LENGTH - len(tail) - 1)].rstrip()
     return f"{head} {tail}".lstrip()
@@ -156,7 +170,7 @@ def parse_metadata(description: str | None) -> DeploymentMetadata | None:
     digest = digest_match[1] if digest_match else ""
     ignores = next((word for word in words if word.startswith(_IGNORES)), "")
     alarm_ids = tuple(ignores.removeprefix(_IGNORES).split(",")) if ignores else ()
-    flags = (_ONE_WAY, _DEGRADED, _EMPTY, *_APPROVAL_WORDS.values())
+    flags = (_ONE_WAY, _DEGRADED, _EMPTY, _URGENT, _LOSS, *_APPROVAL_WORDS.values())
     recognized = (f"r{revision}", f"over r{previous}", f"was:{digest}", ignores, *flags)
     approve = tuple(pause for pause, word in _APPROVAL_WORDS.items() if word in words)
     unrecognized = tuple(word for word in words if word not in recognized)
@@ -171,6 +185,8 @@ def parse_metadata(description: str | None) -> DeploymentMetadata | None:
         ignored_alarm_ids=alarm_ids,
         allows_degraded=_DEGRADED in words,
         starts_empty=_EMPTY in words,
+        is_urgent=_URGENT in words or _DEGRADED in words,
+        accepts_data_loss=_LOSS in words,
     )
 
 

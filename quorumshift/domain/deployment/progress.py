@@ -101,6 +101,8 @@ class Deployment:
     ``ignored_alarm_ids``: hashes of the alarm names that the request overrides.
     ``allows_degraded``: the old nodes need only a quorum, as its request asked for.
     ``starts_empty``: no task had any Raft data when it started, so it has no handover.
+    ``is_urgent``: it's a rollback or a fix during an outage.
+    ``accepts_data_loss``: the new nodes need not have the same data as the old ones.
     """
 
     id: str
@@ -122,6 +124,8 @@ class Deployment:
     ignored_alarm_ids: tuple[str, ...] = ()
     allows_degraded: bool = False
     starts_empty: bool = False
+    is_urgent: bool = False
+    accepts_data_loss: bool = False
 
     def ignores(self, alarm: str) -> bool:
         """Whether the request has overridden the alarm with this name."""

@@ -25,10 +25,11 @@ KEYS = (
     *("applySettings", "updateSidecars", "skipPreDeploy", "requireSafeguards", "taskSettings"),
     *("whenBusy", "ignoreAlarms", "irreversible", "approval", "overrideFreeze", "skipSnapshot"),
     *("asServed", "skipBake", "everyNode", "ignoreFiringAlarms", "allowDegraded"),
+    "acceptDataLoss",
 )
 _OVERRIDE_KEYS = (
     *("ignoreAlarms", "ignoreFiringAlarms", "overrideFreeze", "skipSnapshot", "skipBake"),
-    *("allowDegraded", "skipPreDeploy"),
+    *("allowDegraded", "skipPreDeploy", "acceptDataLoss"),
 )
 """Keys that switch a safeguard off. They are never suggested."""
 _SOURCE_KEYS = ("repository", "commit")
@@ -98,6 +99,7 @@ class Request:
     ``every_node``: what the revision changes in the first service is changed in the others too.
     ``ignore_firing_alarms``: alarms that fire before the deployment starts don't roll it back.
     ``allow_degraded``: the old nodes need only a quorum.
+    ``accept_data_loss``: the new nodes need not have the same data as the old ones.
     ``update_sidecars``: containers with the same image as the service's also get the new image.
     ``skip_pre_deploy``: run no pre-deploy steps. The image must be the one that is serving.
     ``require_safeguards``: a new version is refused unless the stacks have these safeguards.
@@ -128,6 +130,7 @@ class Request:
     skip_pre_deploy: bool | None = None
     require_safeguards: Safeguards | None = None
     task_settings: Mapping[str, str] | None = None
+    accept_data_loss: bool | None = None
 
     @property
     def has_image(self) -> bool:
@@ -259,6 +262,7 @@ def parse_request(
         every_node=_read_flag(document, "everyNode") or None,
         ignore_firing_alarms=_read_flag(document, "ignoreFiringAlarms") or None,
         allow_degraded=_read_flag(document, "allowDegraded") or None,
+        accept_data_loss=_read_flag(document, "acceptDataLoss") or None,
         update_sidecars=_read_update_sidecars(document) or None,
         skip_pre_deploy=_read_skip_pre_deploy(document) or None,
         require_safeguards=_read_generated(document, "requireSafeguards", Safeguards),

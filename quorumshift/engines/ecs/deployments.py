@@ -101,6 +101,8 @@ def parse_deployment(details: Mapping[str, Any], metadata: DeploymentMetadata | 
         ignored_alarm_ids=ignored,
         allows_degraded=metadata is not None and metadata.allows_degraded,
         starts_empty=metadata is not None and metadata.starts_empty,
+        is_urgent=metadata is not None and metadata.is_urgent,
+        accepts_data_loss=metadata is not None and metadata.accepts_data_loss,
         irreversible=irreversible,
         approve=metadata.approve if metadata else (),
         unread=metadata.unread if metadata else (),  # options that this release doesn't know

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
     from quorumshift.adapters.access import Access
     from quorumshift.config.settings import Settings
-    from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
+    from quorumshift.ports.raft import CheckedRaft, RaftControl, RestoreTester, SnapshotSource
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients
 
@@ -40,6 +40,11 @@ class Http(ServerKind):
         from quorumshift.servers.http.snapshots import HttpSnapshots
 
         return HttpSnapshots(self._connect(settings, access), settings.raft_port, access)
+
+    def restore_tester(self, settings: Settings, access: Access) -> RestoreTester:
+        from quorumshift.servers.http.restore_test import HttpRestoreTester
+
+        return HttpRestoreTester(self.snapshots(settings, access), settings.raft_port, access)
 
     def _connect(self, settings: Settings, access: Access) -> RaftControl:
         from quorumshift.servers.http.standard import StandardRaft

@@ -169,6 +169,8 @@ def _check_admin_api(configuration: Configuration, source: ConfigSource) -> None
     """Reject a ``[raft.http]`` table that's unsafe for a handover, omits ``transfer`` without
     declaring so, or doesn't fit in Lambda's environment variables."""
     raft = configuration.raft
+    if raft.checksums:
+        source.refuse("raft.checksums", "is not supported with [raft.http]. Remove this key")
     if risks := AdminApi(
         raft.http, raft.without, static=configuration.membership == STATIC
     ).list_handover_risks():
@@ -196,6 +198,7 @@ KEYS = ConfigExtension(
     # This dialect accepts these keys. Each text is the error for a dialect that doesn't.
     exclusive={
         "raft.without": "the other dialects have fixed capabilities",
+        "raft.checksums": "only your own server has to provide checksums",
         "raft.tls": "this dialect does not support TLS",
         "raft.secret": "this dialect does not use credentials",
         "raft.snapshot_days": "this dialect does not support snapshots",
