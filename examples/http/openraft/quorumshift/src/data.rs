@@ -11,7 +11,7 @@ use crate::member::{Hold, is_committed};
 use crate::membership::RESPONSE_TIMEOUT;
 use crate::node::{Node, run_to_completion};
 use crate::types::Proposal;
-use crate::{StateMachine, snapshots};
+use crate::{StateMachine, checksums, snapshots};
 
 const MAX_NOTE_LENGTH: usize = 8192;
 
@@ -35,7 +35,8 @@ async fn send_snapshot<M: StateMachine>(
         ("content-type", "application/octet-stream".to_owned()),
         ("raft-applied-index", last.index.to_string()),
     ];
-    Ok((headers, snapshots::stream(snapshot.snapshot)))
+    let checksums = checksums::build_headers(&snapshot.snapshot).await;
+    Ok((headers, checksums, snapshots::stream(snapshot.snapshot)))
 }
 
 async fn request_checksum<M: StateMachine>(

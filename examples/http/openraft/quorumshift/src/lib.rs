@@ -8,25 +8,29 @@
 //! | Port | Who calls it | Modules |
 //! | --- | --- | --- |
 //! | Service | The load balancer | `forward`, and your handlers |
-//! | Raft | quorumshift | `membership`, `data` |
+//! | Raft | quorumshift | `membership`, `data`, `restore_test` |
 //! | Bootstrap | quorumshift | `bootstrap`, `recovery` |
-//! | Peer | The other nodes | `transport`, `peers`, `forward` |
+//! | Peer | The other nodes | `transport`, `install`, `peers`, `forward` |
 //!
 //! No port has authentication or TLS. The service's security groups decide who can reach them.
 
 mod bootstrap;
+mod checksums;
 mod cluster;
 mod data;
 mod discovery;
 mod forward;
 mod http;
+mod install;
 mod log;
 mod machine;
 mod member;
 mod membership;
+mod memory;
 mod node;
 mod peers;
 mod recovery;
+mod restore_test;
 mod server;
 mod settings;
 mod snapshots;
@@ -55,7 +59,8 @@ pub trait StateMachine: Clone + Default + Send + Sync + 'static {
     /// What [`Cluster::write`] returns.
     type Output: Send + Sync + 'static;
 
-    /// Change this when a release computes [`checksum`](Self::checksum) differently.
+    /// Change this when a release computes [`checksum`](Self::checksum) differently, and keep the
+    /// previous computation in [`old_checksums`](Self::old_checksums).
     const CHECKSUM_FORMAT: &str = "1";
 
     /// Must have the same result on every member, so don't use clocks or random numbers.
@@ -67,7 +72,13 @@ pub trait StateMachine: Clone + Default + Send + Sync + 'static {
     /// Reads what `save` wrote, in this release or any other whose backups you keep.
     fn load(reader: &mut impl Read) -> io::Result<Self>;
 
-    /// Returns up to 160 characters that are equal for equal states. Don't share code with `save`,
-    /// or the checksum can't reveal a snapshot that leaves something out.
+    /// Returns a text that's equal for equal states. It runs with every snapshot, on a background
+    /// thread. Don't share code with `save`, or it can't reveal a snapshot that leaves something out.
     fn checksum(&self) -> String;
+
+    /// Returns earlier values of `CHECKSUM_FORMAT`, each with the checksum in that format. Without
+    /// a format in common, nothing can show that this release has kept the previous one's data.
+    fn old_checksums(&self) -> Vec<(&'static str, String)> {
+        Vec::new()
+    }
 }

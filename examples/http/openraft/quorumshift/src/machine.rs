@@ -3,6 +3,7 @@
 //! The state is copied on write, so a snapshot is only another reference to it. Nothing is stored:
 //! a snapshot is serialized while it's being sent.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
@@ -15,6 +16,7 @@ use serde::Serialize;
 use tokio::sync::RwLock;
 
 use crate::StateMachine;
+use crate::checksums::fit_into_status;
 use crate::types::{Entry, LogId, Output, Position, Proposal, Types};
 
 pub type Snapshot<M> = SnapshotOf<Types, Arc<M>>;
@@ -32,6 +34,8 @@ pub struct Checksum {
     index: u64,
     value: String,
     format: &'static str,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    previous: BTreeMap<&'static str, String>,
     since: u64,
 }
 
@@ -83,10 +87,13 @@ impl<M: StateMachine> Machine<M> {
     fn start_checksum(&self, index: u64, Replica { state, since, .. }: Replica<M>) {
         let latest = self.checksum.clone();
         tokio::task::spawn_blocking(move || {
-            let value = state.checksum();
+            let (format, value) = (M::CHECKSUM_FORMAT, fit_into_status(state.checksum()));
+            let old = catch_unwind(AssertUnwindSafe(|| state.old_checksums())).unwrap_or_default();
+            let old = old.into_iter().filter(|(name, _)| *name != format);
+            let previous = old.map(|(name, value)| (name, fit_into_status(value))).collect();
             let mut latest = latest.lock().unwrap();
             if latest.as_ref().is_none_or(|latest| latest.index < index) {
-                *latest = Some(Checksum { index, value, format: M::CHECKSUM_FORMAT, since });
+                *latest = Some(Checksum { index, value, format, previous, since });
             }
         });
     }

@@ -11,6 +11,7 @@ use openraft::{Config, Instant, Membership, Raft, SnapshotPolicy, StoredMembersh
 use serde::{Deserialize, Serialize};
 
 use crate::http::{Problem, retry_later};
+use crate::install::Admission;
 use crate::log::Log;
 use crate::machine::{Machine, Replica};
 use crate::settings::Settings;
@@ -41,6 +42,7 @@ pub struct Member<M: StateMachine> {
     pub gate: tokio::sync::RwLock<()>,
     /// Locked while a snapshot from the leader is arriving.
     pub installing: tokio::sync::Mutex<()>,
+    pub admission: Mutex<Arc<Admission>>,
 }
 
 impl<M: StateMachine> Member<M> {
@@ -107,6 +109,7 @@ impl<M: StateMachine> Member<M> {
             unlisted_at: Mutex::default(),
             gate: tokio::sync::RwLock::default(),
             installing: tokio::sync::Mutex::default(),
+            admission: Mutex::default(),
         })
     }
 
@@ -126,6 +129,23 @@ impl<M: StateMachine> Member<M> {
 
     pub fn metrics(&self) -> Metrics {
         self.raft.metrics().borrow_watched().clone()
+    }
+
+    pub fn admission(&self) -> Arc<Admission> {
+        self.admission.lock().unwrap().clone()
+    }
+
+    pub fn is_installing(&self) -> bool {
+        self.installing.try_lock().is_err()
+    }
+
+    /// Returns the term of the entry at `last_log_index`, unless the log has just changed.
+    pub fn find_last_term(&self, metrics: &Metrics) -> Option<u64> {
+        let index = metrics.last_log_index?;
+        let stored = self.log.lock().entries.get(&index).map(|entry| entry.log_id);
+        let known = [stored, metrics.last_applied, metrics.snapshot, metrics.purged];
+        let last = known.into_iter().flatten().find(|entry| entry.index == index)?;
+        Some(last.leader_id.term)
     }
 
     pub fn is_paused(&self) -> bool {
@@ -156,7 +176,7 @@ impl<M: StateMachine> Member<M> {
     pub fn has_data(&self) -> bool {
         let metrics = self.metrics();
         let is_joining = self.is_founder.load(SeqCst) && !self.is_removed(&metrics);
-        self.has_joined(&metrics) || is_joining || self.installing.try_lock().is_err()
+        self.has_joined(&metrics) || is_joining || self.is_installing()
     }
 
     /// `current_leader` alone isn't enough: it keeps its value after the quorum or leader is lost.

@@ -4,18 +4,19 @@ use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, post};
 use axum::{Json, Router};
 use openraft::{ChangeMembers, Precondition};
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::{Instant, timeout_at};
 
 use crate::StateMachine;
 use crate::http::{self, Problem, not_the_leader, refuse, retry_later};
 use crate::member::{Member, describe_failure, is_committed, list_voters};
 use crate::node::Node;
-use crate::peers::{FAILURE_TIMEOUT, View, is_majority_active};
+use crate::peers::{FAILURE_TIMEOUT, Invitation, View, is_majority_active};
 use crate::types::{Location, Metrics};
 
 /// quorumshift needs a response within 0.9 seconds.
@@ -36,20 +37,25 @@ pub fn routes<M: StateMachine>() -> Router<Arc<Node<M>>> {
         .route("/raft/leader", post(transfer))
 }
 
-async fn report_status<M: StateMachine>(
-    State(node): State<Arc<Node<M>>>,
-) -> Result<Json<Value>, Problem> {
+async fn report_status<M: StateMachine>(State(node): State<Arc<Node<M>>>) -> Response {
     let member = node.member();
     let metrics = member.metrics();
+    let has_refused = member.admission().has_refused_snapshot(&metrics);
     let Some(incarnation) = member.incarnation.get().filter(|_| member.has_joined(&metrics)) else {
-        return Err(retry_later("this node isn't a member, and is waiting to be admitted"));
+        if !has_refused {
+            let reason = "this node isn't a member, and is waiting to be admitted";
+            return retry_later(reason).into_response();
+        }
+        let error = "this node refused the leader's snapshot, which it can't load without a loss";
+        let body = Json(json!({"error": error, "refusedSnapshot": true}));
+        return (StatusCode::SERVICE_UNAVAILABLE, body).into_response();
     };
     let voters = list_voters(&metrics);
     let members = metrics.membership_config.nodes().map(|(id, location)| {
         let role = if voters.contains(id) { "voter" } else { "learner" };
         json!({"id": id, "address": location.address, "role": role})
     });
-    Ok(Json(json!({
+    let mut status = json!({
         "id": member.id,
         "cluster": incarnation.cluster,
         "term": metrics.current_term,
@@ -61,24 +67,47 @@ async fn report_status<M: StateMachine>(
         "alarms": describe_failure(&metrics).as_slice(),
         "checksum": *member.machine.checksum.lock().unwrap(),
         "hold": *member.hold.lock().unwrap(),
-    })))
+    });
+    if let Some(term) = member.find_last_term(&metrics) {
+        status["lastTerm"] = term.into();
+    }
+    if has_refused {
+        status["refusedSnapshot"] = true.into();
+    }
+    Json(status).into_response()
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Applicant {
+    address: IpAddr,
+    #[serde(default)]
+    accept_data_loss: bool,
 }
 
 async fn admit<M: StateMachine>(
     State(node): State<Arc<Node<M>>>,
-    Json(location): Json<Location>,
+    Json(Applicant { address, accept_data_loss }): Json<Applicant>,
 ) -> Outcome {
     let leader = SettledLeader::require(node)?;
-    let (settings, address) = (&leader.node.settings, location.address);
+    let (settings, location) = (&leader.node.settings, Location { address });
+    let incarnation = leader.member.incarnation.get().ok_or_else(not_the_leader)?.clone();
+    let invitation = Invitation { incarnation, accept_data_loss };
+    let invite =
+        || http::call::<String>(settings.peer(address), "/join", &invitation, PROBE_TIMEOUT);
     if let Some((listed, _)) = leader.metrics.membership_config.nodes().find(|m| *m.1 == location) {
         return match View::fetch(settings, address, PROBE_TIMEOUT).await {
-            Some(view) if view.id == *listed => Ok(StatusCode::NO_CONTENT),
+            Some(view) if view.id == *listed => {
+                if accept_data_loss {
+                    invite().await?; // the learner may have refused a snapshot already
+                }
+                Ok(StatusCode::NO_CONTENT)
+            }
             Some(_) => Err(refuse(format!("remove {listed} first, which had this address"))),
             None => Err(retry_later(format!("{address} isn't responding"))),
         };
     }
-    let incarnation = leader.member.incarnation.get();
-    let id = http::call(settings.peer(address), "/join", &incarnation, PROBE_TIMEOUT).await?;
+    let id = invite().await?;
     // In a new cluster, the first entry may still be there. Without it, the node gets a snapshot.
     _ = leader.member.compact_log().await;
     leader.commit(Change::AddNodes([(id, location)].into()), None).await

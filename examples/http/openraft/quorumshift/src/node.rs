@@ -4,20 +4,13 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, RwLock};
 use std::time::{Duration, Instant};
 
-use tokio::{task::spawn_blocking, time::sleep};
+use tokio::time::sleep;
 
-use crate::StateMachine;
 use crate::discovery::Directory;
 use crate::http::{Problem, retry_later};
 use crate::member::Member;
 use crate::settings::Settings;
-
-// glibc keeps freed memory for the threads that allocated it, so a state that another thread loads
-// would double the process's size. This function returns that memory to the kernel.
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-unsafe extern "C" {
-    safe fn malloc_trim(padding: usize) -> std::ffi::c_int;
-}
+use crate::{StateMachine, memory};
 
 pub struct Node<M: StateMachine> {
     pub settings: Settings,
@@ -27,6 +20,8 @@ pub struct Node<M: StateMachine> {
     /// Locked by every request that may initialize or replace the member.
     pub lifecycle: tokio::sync::Mutex<()>,
     pub is_restoring: AtomicBool,
+    /// Locked during a restore test.
+    pub testing: tokio::sync::Mutex<()>,
     member: RwLock<Arc<Member<M>>>,
 }
 
@@ -39,6 +34,7 @@ impl<M: StateMachine> Node<M> {
             directory: Directory::default(),
             lifecycle: tokio::sync::Mutex::default(),
             is_restoring: AtomicBool::default(),
+            testing: tokio::sync::Mutex::default(),
             member: RwLock::new(Arc::new(member)),
         })
     }
@@ -63,16 +59,17 @@ impl<M: StateMachine> Node<M> {
         while Arc::strong_count(&state) > 1 && Instant::now() < deadline {
             sleep(Duration::from_millis(10)).await;
         }
-        let freeing = spawn_blocking(|| {
-            drop(state);
-            #[cfg(all(target_os = "linux", target_env = "gnu"))]
-            malloc_trim(0);
-        });
-        freeing.await.map_err(retry_later)
+        memory::free(state).await;
+        Ok(())
     }
 
     pub fn has_data(&self) -> bool {
         self.is_restoring.load(SeqCst) || self.member().has_data()
+    }
+
+    /// Unlike `has_data`, this includes the state that a removed member keeps for a rollback.
+    pub fn holds_state(&self) -> bool {
+        self.has_data() || self.member().metrics().last_applied.is_some()
     }
 
     /// Whether this process has never seen a cluster.

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::StateMachine;
 use crate::http::{self, Problem, refuse, retry_later};
+use crate::install::Admission;
 use crate::member::{Member, list_voters};
 use crate::node::{Node, run_to_completion};
 use crate::settings::Settings;
@@ -84,19 +85,32 @@ async fn accept_removal<M: StateMachine>(
     Json(())
 }
 
+#[derive(Serialize, Deserialize)]
+pub struct Invitation {
+    #[serde(flatten)]
+    pub incarnation: Incarnation,
+    /// Lets the node take a snapshot with the wrong checksum, until it becomes a voter.
+    #[serde(default)]
+    pub accept_data_loss: bool,
+}
+
 /// Returns the ID under which a leader can admit this node.
 async fn join<M: StateMachine>(
     State(node): State<Arc<Node<M>>>,
-    Json(theirs): Json<Incarnation>,
+    Json(Invitation { incarnation: theirs, accept_data_loss }): Json<Invitation>,
 ) -> Result<Json<String>, Problem> {
     run_to_completion(async move {
         let _lifecycle = node.lifecycle.try_lock().map_err(|_| retry_later("the node is busy"))?;
+        let accept = |member: &Member<M>| {
+            *member.admission.lock().unwrap() = Admission::new(accept_data_loss);
+            Ok(Json(member.id.clone()))
+        };
         let member = node.member();
         let Some(ours) = member.incarnation.get().filter(|ours| **ours != theirs) else {
             if member.metrics().running_state.is_err() {
                 return Err(refuse("Raft has stopped on this node, so replace its task"));
             }
-            return Ok(Json(member.id.clone()));
+            return accept(&member);
         };
         if ours.supersedes(&theirs) {
             return Err(refuse("this node has data from a later restart of the same cluster"));
@@ -106,7 +120,7 @@ async fn join<M: StateMachine>(
         }
         eprintln!("Discarding the data of member {}, to join {}", member.id, theirs.cluster);
         node.discard_data().await?;
-        Ok(Json(node.member().id.clone()))
+        accept(&node.member())
     })
     .await
 }

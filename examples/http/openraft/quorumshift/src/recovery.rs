@@ -1,8 +1,8 @@
 //! Starts a new cluster after a disaster, from this node's data or from a snapshot.
 
-use std::io;
 use std::sync::{Arc, atomic::Ordering::SeqCst};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
+use std::{fmt::Display, io};
 
 use axum::{Json, Router, body::Body, extract::State, http::StatusCode, routing::post};
 use serde::Deserialize;
@@ -13,7 +13,7 @@ use crate::machine::Replica;
 use crate::member::Member;
 use crate::node::{Node, run_to_completion};
 use crate::peers::has_quorum;
-use crate::types::{Entry, Incarnation, generate_id};
+use crate::types::{Entry, Incarnation, LogId, generate_id};
 use crate::{StateMachine, snapshots};
 
 type Outcome = Result<(StatusCode, Json<Value>), Problem>;
@@ -89,8 +89,7 @@ async fn restore<M: StateMachine>(State(node): State<Arc<Node<M>>>, body: Body) 
 }
 
 async fn restore_from<M: StateMachine>(node: &Node<M>, body: Body) -> Outcome {
-    let unusable = |error| refuse(format!("Cannot restore the snapshot: {error}"));
-    let snapshot = snapshots::receive(body).await.map_err(unusable)?;
+    let snapshot = snapshots::receive(&mut body.into_data_stream()).await.map_err(unusable)?;
     if node.member().has_data() {
         return Err(refuse("a cluster admitted this task during the upload"));
     }
@@ -98,10 +97,19 @@ async fn restore_from<M: StateMachine>(node: &Node<M>, body: Body) -> Outcome {
         // Free a removed member's state first, because the task may not have memory for both.
         node.discard_data().await?;
     }
-    let replica = Replica { state: snapshot.load().await.map_err(unusable)?, ..Default::default() };
+    let state = snapshot.load().await.map_err(unusable)?;
+    let mut replica = Replica { state, ..Default::default() };
+    // The old cluster may have gone on long after the snapshot, but it never wrote an entry per
+    // microsecond. So the time is above every index that it used.
+    let now = UNIX_EPOCH.elapsed().map_err(unusable)?.as_micros();
+    replica.position.last_log_id = Some(LogId::new_term_index(0, now as u64));
     let incarnation = Incarnation::first(generate_id());
     let member = Member::start_alone(&node.settings, generate_id(), incarnation, replica, 0);
     take_over(node, member.await?).await
+}
+
+fn unusable(error: impl Display) -> Problem {
+    refuse(format!("Cannot restore the snapshot: {error}"))
 }
 
 /// Waits for the new member to elect itself, so that the next status response shows it as leader.

@@ -11,7 +11,7 @@ use crate::forward::{self, Forwarder};
 use crate::node::Node;
 use crate::settings::Settings;
 use crate::{Cluster, Error, StateMachine};
-use crate::{bootstrap, data, membership, peers, recovery, transport, upkeep};
+use crate::{bootstrap, data, membership, peers, recovery, restore_test, transport, upkeep};
 
 /// The end of the stop timeout is reserved for finishing open requests.
 const MAX_DRAIN_TIME: Duration = Duration::from_secs(5);
@@ -92,6 +92,9 @@ fn build_routers<M: StateMachine>(
         (settings.peer_port, peer_routes.route(forward::PATH, any(serve_peer))),
         (settings.service_port, Router::new().fallback(serve_user)),
         (settings.bootstrap_port, bootstrap::routes().merge(recovery::routes())),
-        (settings.raft_port, membership::routes().merge(data::routes())),
+        (
+            settings.raft_port,
+            membership::routes().merge(data::routes()).merge(restore_test::routes()),
+        ),
     ]
 }

@@ -8,6 +8,8 @@ use serde_json::Value;
 
 use crate::{Error, http};
 
+const METADATA_VARIABLE: &str = "ECS_CONTAINER_METADATA_URI_V4";
+
 pub struct Settings {
     pub address: IpAddr,
     /// The voters of a new local cluster. On ECS, quorumshift chooses them.
@@ -56,14 +58,25 @@ fn read_number<T: FromStr>(name: &str, default: T) -> Result<T, String> {
     text.parse().map_err(|_| format!("{name} must be a number from 0 to 65535, but is `{text}`"))
 }
 
-async fn fetch_task_address() -> Result<IpAddr, Error> {
-    let url = env::var("ECS_CONTAINER_METADATA_URI_V4")
-        .map_err(|_| "Outside ECS, pass this node's IP address as the first argument")?;
+pub fn is_on_ecs() -> bool {
+    env::var_os(METADATA_VARIABLE).is_some()
+}
+
+/// `path` is empty for the container's metadata, and `/task` for the task's.
+pub async fn fetch_metadata(path: &str) -> Result<Value, Error> {
+    let url = env::var(METADATA_VARIABLE)? + path;
     let reply = http::send::<Value>(Request::get(url).body(Body::empty())?);
-    let container = tokio::time::timeout(Duration::from_secs(10), reply)
+    Ok(tokio::time::timeout(Duration::from_secs(10), reply)
         .await
         .map_err(|_| "ECS's task metadata endpoint didn't respond")?
-        .map_err(|problem| format!("Cannot read the task's metadata: {}", problem.1))?;
+        .map_err(|problem| format!("Cannot read the task's metadata: {}", problem.1))?)
+}
+
+async fn fetch_task_address() -> Result<IpAddr, Error> {
+    if !is_on_ecs() {
+        return Err("Outside ECS, pass this node's IP address as the first argument".into());
+    }
+    let container = fetch_metadata("").await?;
     let address = container["Networks"][0]["IPv4Addresses"][0].as_str();
     Ok(address.ok_or("The task's metadata has no IPv4 address")?.parse()?)
 }

@@ -2,17 +2,18 @@
 //! [`StateMachine::save`] writes, followed by the SHA-256 hash of those bytes.
 
 use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
-use std::{env, fs::File, sync::Arc, time::Duration};
+use std::sync::{Arc, Weak};
+use std::{env, fmt, fs::File, time::Duration};
 
-use axum::body::{Body, Bytes};
+use axum::body::{Body, BodyDataStream, Bytes};
 use futures_util::{StreamExt, stream};
 use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tokio::{fs, io::AsyncWriteExt, runtime::Handle, time::timeout};
 
-use crate::StateMachine;
 use crate::types::generate_id;
+use crate::{StateMachine, memory};
 
 const CHUNK_BYTES: usize = 256 << 10;
 const HASH_BYTES: usize = 32;
@@ -58,19 +59,38 @@ impl Write for Pipe {
 /// A complete snapshot in a temporary file, whose hash has been verified.
 pub struct Spooled {
     file: File,
-    state_bytes: u64,
+    pub state_bytes: u64,
+}
+
+pub enum ReceiveError {
+    Upload(&'static str),
+    Disk(io::Error),
+}
+
+impl From<io::Error> for ReceiveError {
+    fn from(error: io::Error) -> Self {
+        Self::Disk(error)
+    }
+}
+
+impl fmt::Display for ReceiveError {
+    fn fmt(&self, formatter: &mut fmt::Formatter) -> fmt::Result {
+        match self {
+            Self::Upload(reason) => reason.fmt(formatter),
+            Self::Disk(error) => error.fmt(formatter),
+        }
+    }
 }
 
 /// The state machine sees no byte before the hash is verified. A damaged length field could
 /// otherwise make it allocate more memory than the task has.
-pub async fn receive(body: Body) -> io::Result<Spooled> {
+pub async fn receive(chunks: &mut BodyDataStream) -> Result<Spooled, ReceiveError> {
     let mut file = create_temporary_file().await?;
-    let mut chunks = body.into_data_stream();
     let (mut hasher, mut state_bytes) = (Sha256::new(), 0);
     let mut tail = Vec::new(); // the last bytes so far, which may turn out to be the hash
-    let stalled = |_| io::Error::other("the upload stalled");
+    let stalled = |_| ReceiveError::Upload("the upload stalled");
     while let Some(chunk) = timeout(STALL_TIMEOUT, chunks.next()).await.map_err(stalled)? {
-        let chunk = chunk.map_err(|_| io::Error::other("the upload broke off"))?;
+        let chunk = chunk.map_err(|_| ReceiveError::Upload("the upload broke off"))?;
         file.write_all(&chunk).await?;
         tail.extend_from_slice(&chunk);
         let state = tail.drain(..tail.len().saturating_sub(HASH_BYTES));
@@ -78,10 +98,15 @@ pub async fn receive(body: Body) -> io::Result<Spooled> {
         state_bytes += state.len() as u64;
     }
     if hasher.finalize()[..] != tail {
-        return Err(io::Error::other("it doesn't end with its SHA-256 hash, so it's damaged"));
+        return Err(ReceiveError::Upload("the upload doesn't end with its SHA-256 hash"));
     }
     file.flush().await?;
     Ok(Spooled { file: file.into_std().await, state_bytes })
+}
+
+/// Reads the rest of an upload, and discards it.
+pub async fn skip(mut chunks: BodyDataStream) {
+    while let Ok(Some(Ok(_))) = timeout(STALL_TIMEOUT, chunks.next()).await {}
 }
 
 /// The file has no name, so its space is freed however the transfer ends.
@@ -90,21 +115,41 @@ async fn create_temporary_file() -> io::Result<fs::File> {
     let mut options = fs::File::options();
     let file = options.read(true).write(true).create_new(true).mode(0o600).open(&path).await;
     let file = file.map_err(|error| {
-        io::Error::other(format!("{}: {error}. Set TMPDIR to a writable folder", path.display()))
+        let advice = format!("{}: {error}. Set TMPDIR to a writable folder", path.display());
+        io::Error::new(error.kind(), advice)
     })?;
     fs::remove_file(path).await?;
     Ok(file)
 }
 
 impl Spooled {
-    /// Builds a new state. A panic in the state machine is returned as an error.
+    /// Builds a new state. A panic in the state machine is returned as an error. If the future is
+    /// dropped, the state machine's next read fails.
     pub async fn load<M: StateMachine>(mut self) -> io::Result<Arc<M>> {
+        let waiting = Arc::new(());
+        let caller = Arc::downgrade(&waiting);
         let loading = spawn_blocking(move || {
+            memory::trim();
             self.file.rewind()?;
-            let mut reader =
-                BufReader::with_capacity(CHUNK_BYTES, self.file.take(self.state_bytes));
-            M::load(&mut reader).map(Arc::new)
+            let file = Cancellable { reader: self.file.take(self.state_bytes), caller };
+            let state = M::load(&mut BufReader::with_capacity(CHUNK_BYTES, file));
+            state.map(Arc::new).inspect_err(|_| memory::trim())
         });
         loading.await.map_err(|_| io::Error::other("the state machine panicked"))?
+    }
+}
+
+struct Cancellable<R> {
+    reader: R,
+    caller: Weak<()>,
+}
+
+impl<R: Read> Read for Cancellable<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.caller.strong_count() == 0 {
+            return Err(io::Error::other("the load was cancelled"));
+        }
+        let size = buffer.len().min(CHUNK_BYTES);
+        self.reader.read(&mut buffer[..size])
     }
 }

@@ -21,12 +21,13 @@ use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
+use crate::checksums::{self, Checksums};
 use crate::http::{self, Problem, refuse, retry_later};
 use crate::machine::Snapshot;
 use crate::member::Member;
 use crate::node::{Node, run_to_completion};
 use crate::types::{Incarnation, Location, Position, Types, Vote};
-use crate::{StateMachine, snapshots};
+use crate::{StateMachine, install, snapshots};
 
 /// openraft's own limit can be one heartbeat interval, which is too short for a large entry.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -95,14 +96,12 @@ async fn receive_snapshot<M: StateMachine>(
         serde_json::from_slice(header.as_bytes()).map_err(refuse)?;
     let member = node.member();
     let (vote, meta) = envelope.open(&member)?;
+    install::delay_retry(&member, &vote).await?;
+    let expected = Checksums::read_header(&headers);
     run_to_completion(async move {
         let _installing = member.installing.lock().await;
-        // The old state stays until the new one has loaded, in case the snapshot is unusable.
-        let loaded = async { snapshots::receive(body).await?.load().await }.await;
-        let snapshot = loaded
-            .inspect_err(|error| eprintln!("Cannot load the leader's snapshot: {error}"))
-            .map_err(retry_later)?;
-        encode(member.raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await)
+        let snapshot = install::load(&member, &vote, meta, expected, body).await?;
+        encode(member.raft.install_full_snapshot(vote, snapshot).await)
     })
     .await
 }
@@ -200,10 +199,13 @@ impl<M: StateMachine> RaftNetworkV2<Types> for Peer<M> {
         _: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let upload = async {
-            let request = Request::post(format!("http://{}/snapshot", self.address))
+            let checksums = checksums::build_headers(&snapshot).await;
+            let mut request = Request::post(format!("http://{}/snapshot", self.address))
                 .header(ENVELOPE, json!(self.seal((vote, meta))).to_string())
-                .body(snapshots::stream(snapshot));
-            http::send(request.map_err(retry_later)?).await
+                .body(snapshots::stream(snapshot))
+                .map_err(retry_later)?;
+            request.headers_mut().extend(checksums);
+            http::send(request).await
         };
         tokio::select! {
             reply = upload => Ok(reply.map_err(mark_unreachable)?),
