@@ -75,6 +75,7 @@ if TYPE_CHECKING:
     from quorumshift.usecases.cluster_warnings import ClusterWarnings
     from quorumshift.usecases.command_steps import CommandSteps
     from quorumshift.usecases.custom_checks import CustomCheckRunner, MetricAnalyzer
+    from quorumshift.usecases.default_trial import DefaultTrial
     from quorumshift.usecases.deployment_stopper import DeploymentStopper
     from quorumshift.usecases.ending import Finalizer, TrafficMeter
     from quorumshift.usecases.handover import Handover
@@ -898,7 +899,19 @@ class Wiring:
             settings.websocket_path,
             port=0 if settings.trial_grpc else settings.port,
         )
-        return LeaderTrial(requests, self.raft, self.clock)
+        return LeaderTrial(requests, self.raft, self.clock, self._default_trial)
+
+    @property
+    def _default_trial(self) -> DefaultTrial | None:
+        """Tests a team's own HTTP server, unless its trial path is more than the health check."""
+        from quorumshift.usecases.default_trial import DefaultTrial
+
+        settings = self.settings
+        path = settings.trial_path
+        has_own_path = path and settings.health_url != f":{settings.port}{path}"
+        if has_own_path or settings.trial_grpc or not self.server_kind.is_own_code:
+            return None
+        return DefaultTrial(self._trial_probe, settings.port, self.evidence)
 
     @cached_property
     def restore_tester(self) -> RestoreTester | None:
@@ -933,6 +946,7 @@ class Wiring:
             definitions=self.definitions,
             images=self.images,
             probe=probe,
+            default_trial=self._default_trial,
             route=route,
             switch=ListenerSwitch(route, probe, metrics, self.clock),
             clock=self.clock,

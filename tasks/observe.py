@@ -82,7 +82,8 @@ def _flag_failing_voter(state: ClusterState, deployment: str) -> ClusterState:
     app = wiring()
     if state.veto or state.stopped or state.allows_degraded:
         return state
-    if not (problem := find_failing_voter(app.task_checks, app.leader_trial, state.cluster)):
+    problem = find_failing_voter(app.task_checks, app.leader_trial, deployment, state.cluster)
+    if not problem:
         return state
     details = app.deployments.describe(deployment)
     if details.ignores_alarms or is_unsafe_to_stop(details, state.cluster):

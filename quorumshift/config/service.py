@@ -139,9 +139,10 @@ class Service:
     trial_path: str = key("", effect=SAFE, **OPTIONAL_PATH)
     """The path that a lifecycle hook requests to test the new (green) tasks. It must return 2xx on
     ``port``. If you omit it, the hook uses ``health_path`` when that's served on ``port``, and
-    otherwise tests only ``websocket_path``. With ``load_balancer.grpc``, specify a method that
-    returns OK for an empty message, such as ``/orders.Orders/Ping``, or omit the key to use the
-    standard gRPC health check if the server implements it."""
+    otherwise tests only ``websocket_path``. Your own server must then also answer ``GET /``
+    without a 5xx once the new version leads, if the old one did. With ``load_balancer.grpc``,
+    specify a method that returns OK for an empty message, such as ``/orders.Orders/Ping``, or omit
+    the key to use the standard gRPC health check if the server implements it."""
     websocket_path: str = key("", effect=SAFE, **OPTIONAL_PATH)
     """The path on which a lifecycle hook opens a WebSocket to test the green tasks. Omit it if your
     service doesn't use WebSockets."""

@@ -9,6 +9,7 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.deployment.checks import find_green_leader
 from quorumshift.ports.raft import RaftControl, TaskChecks
 from quorumshift.ports.system import Clock
+from quorumshift.usecases.default_trial import DefaultTrial
 from quorumshift.usecases.trial_requests import TrialRequests
 
 _PATIENCE_SECONDS = 10.0
@@ -23,14 +24,18 @@ class LeaderTrial:
     requests: TrialRequests
     raft: RaftControl
     clock: Clock
+    default_trial: DefaultTrial | None = None
 
-    def find_problem(self, cluster: ClusterObservation) -> str:
+    def find_problem(self, deployment: str, cluster: ClusterObservation) -> str:
         """Return why the requests keep failing under one green leader, or an empty string."""
         if (leader := find_green_leader(cluster)) is None:
             return ""
         voters = _list_green_voters(cluster)
+        default = self.default_trial
+        if default and default.is_excused(deployment):
+            default = None
         deadline = self.clock.now() + _PATIENCE_SECONDS
-        while failure := self._send(voters, cluster.desired):
+        while failure := (default and default.send(leader.address)) or self._send(voters, cluster):
             if self.clock.now() >= deadline:
                 break
             self.clock.sleep(_PAUSE_SECONDS)
@@ -43,16 +48,19 @@ class LeaderTrial:
             return ""
         return f"the test requests fail while the new version leads ({leader.address}): {failure}"
 
-    def _send(self, voters: list[str], green_count: int) -> str:
+    def _send(self, voters: list[str], cluster: ClusterObservation) -> str:
         # The listener also has tasks that have just died, so it only confirms a direct failure.
         if self.requests.port and not self.requests.send_to_tasks(voters):
             return ""
-        replies = self.requests.send_to_listener(green_count)
+        replies = self.requests.send_to_listener(cluster.desired)
         return next((reply.text for reply in replies if not reply.ok), "")
 
 
 def find_failing_voter(
-    checks: TaskChecks | None, trial: LeaderTrial | None, cluster: ClusterObservation
+    checks: TaskChecks | None,
+    trial: LeaderTrial | None,
+    deployment: str,
+    cluster: ClusterObservation,
 ) -> str:
     """Have each green voter make a write, or repeat the test requests if one of them leads. Return
     why that failed, or an empty string. The load balancer's alarms come minutes later, and never
@@ -63,7 +71,7 @@ def find_failing_voter(
     """
     if checks and (problem := checks.find_client_problem(_list_green_voters(cluster))):
         return f"the new voter {problem}"
-    return trial.find_problem(cluster) if trial else ""
+    return trial.find_problem(deployment, cluster) if trial else ""
 
 
 def _list_green_voters(cluster: ClusterObservation) -> list[str]:

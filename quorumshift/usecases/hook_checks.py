@@ -13,7 +13,7 @@ from typing import Any
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.credentials import MANUAL as CREDENTIALS_MANUAL
 from quorumshift.domain.cluster.degraded import accepts_full_database
-from quorumshift.domain.cluster.health import Decision, assess_health
+from quorumshift.domain.cluster.health import Decision, assess_health, evaluate_health
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.checks import are_checks_due
@@ -34,6 +34,7 @@ from quorumshift.ports.tasks import ImageResolver, TaskDefinitions, TaskDiscover
 from quorumshift.ports.traffic import Probe, TrialRoute
 from quorumshift.usecases.backup_test import BackupTest
 from quorumshift.usecases.custom_checks import CustomCheckRunner
+from quorumshift.usecases.default_trial import DefaultTrial
 from quorumshift.usecases.listener_switch import ListenerSwitch
 from quorumshift.usecases.observer import PAUSE, HealthCheck, Observer
 from quorumshift.usecases.trial_requests import TrialRequests, count_requests
@@ -95,6 +96,7 @@ class HookChecks:
     addresses: ServiceEndpoints
     load_test: LoadTestSettings = LoadTestSettings()
     custom_checks: CustomCheckRunner | None = None
+    default_trial: DefaultTrial | None = None
     allows_degraded: bool = False
     upgrades: IrreversibleUpgrades | None = None
     fetch_launchers: Callable[[Sequence[str]], Launchers] | None = None
@@ -214,7 +216,11 @@ class HookChecks:
         )
         if needs_listener and (problem := self._wait_for_listener(deployment)):
             return replace(result, passed=False, reason=problem)
-        return self._send_test_requests(result.name, len(green), result.evidence)
+        result = self._send_test_requests(result.name, len(green), result.evidence)
+        leader = evaluate_health(cluster, self.policy).leader
+        if result.passed and self.default_trial and leader:
+            return self.default_trial.add_baseline(result, leader.address)
+        return result
 
     def _wait_for_listener(self, deployment: str) -> str:
         """Wait until the test listener's requests reach green. Return the problem if they don't."""
@@ -243,7 +249,7 @@ class HookChecks:
                 reason=f"{len(failures)} of {len(replies)} test requests failed: {failures[0]}",
                 evidence=evidence,
             )
-        summary = f"{count} requests" if path else f"{count} WebSocket connections"
+        summary = f"{count} requests for {path}" if path else f"{count} WebSocket connections"
         suffix = " and a WebSocket connection" if path and websocket_path else ""
         success_message = f"{green_count} green tasks responded to {summary}{suffix}."
         result = HookResult(hook_name, passed=True, reason=success_message, evidence=evidence)

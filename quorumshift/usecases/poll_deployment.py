@@ -302,7 +302,8 @@ class DeploymentMonitor:
         is_running = deployment.progress is DeploymentStatus.RUNNING
         if cluster is None or is_exempt or not is_running:
             return observation
-        if not (problem := find_failing_voter(self.task_checks, self.leader_trial, cluster)):
+        problem = find_failing_voter(self.task_checks, self.leader_trial, deployment.id, cluster)
+        if not problem:
             return observation
         # That took a while, so more votes may have moved.
         observation = self._observe_deployment(deployment.id, observation)

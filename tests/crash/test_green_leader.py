@@ -74,6 +74,44 @@ def test_a_failing_trial_path_rolls_back(engine, monkeypatch):
     assert "test requests fail while the new version leads" in world.cause
 
 
+def serve_root(world, monkeypatch, old, new):
+    """Leave the trial path at its default, and answer ``GET /`` with the leader's status."""
+    world.configure(trial_path="/health", checks=())
+    urls = []
+
+    def status(_, url, seconds):
+        urls.append(url)
+        code = new if world.green_leads() else old
+        return StatusProbeResult(code, f"GET {url}: {code}")
+
+    monkeypatch.setattr(FaultyProbe, "status", status)
+    return urls
+
+
+@pytest.mark.parametrize(("old", "new"), [(200, 500), (404, 503), (401, 0)])
+def test_without_a_trial_path_a_new_failure_of_the_root_rolls_back(engine, monkeypatch, old, new):
+    world = OwnServer(engine, monkeypatch)
+    serve_root(world, monkeypatch, old, new)
+    assert world.run_to_end() == ("RolledBack", {*BLUE})
+    assert f":8080/: {new}" in world.cause
+
+
+@pytest.mark.parametrize(("old", "new"), [(200, 404), (401, 401), (501, 501), (0, 0), (500, 200)])
+def test_without_a_trial_path_an_unknown_api_is_deployed(engine, monkeypatch, old, new):
+    """No request goes through the load balancer, whose alarms would count it."""
+    world = OwnServer(engine, monkeypatch)
+    urls = serve_root(world, monkeypatch, old, new)
+    assert world.run_to_end() == ("Deployed", {*GREEN})
+    assert {*urls} <= {f"http://{address}:8080/" for address in (*BLUE, *GREEN)}
+
+
+def test_a_trial_path_replaces_the_request_for_the_root(engine, monkeypatch):
+    world = OwnServer(engine, monkeypatch)
+    serve_root(world, monkeypatch, 200, 500)
+    world.configure(trial_path="/trial")
+    assert world.run_to_end() == ("Deployed", {*GREEN})
+
+
 def test_a_server_may_reject_requests_that_bypass_its_load_balancer(engine, monkeypatch):
     world = OwnServer(engine, monkeypatch, fails="//10.1.0.")
     assert world.run_to_end() == ("Deployed", {*GREEN})

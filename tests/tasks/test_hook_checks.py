@@ -12,7 +12,7 @@ import pytest
 from quorumshift.adapters import grpc
 from quorumshift.adapters.http import split_url
 from quorumshift.config.checks import OwnCheck
-from quorumshift.ports.traffic import LoadProbeResult, Reply
+from quorumshift.ports.traffic import LoadProbeResult, Reply, StatusProbeResult
 from tests.crash.scripted import BLUE_1, BLUE_2, BLUE_3, GREEN, GREEN_1, GREEN_2, GREEN_3, IMAGE
 from tests.sample import DEFINITION, DIGEST, REPOSITORY, SETTINGS
 from tests.tasks.conftest import BOTH_ENGINES
@@ -267,3 +267,27 @@ def test_test_requests_are_skipped_only_if_a_full_database_explains_their_failur
     assert world.invoke_hook() == hook_status
     used_listener = any(url.startswith(TEST_LISTENER) for url in probe.requests)
     assert not (used_listener and hook_status == "Succeeded")
+
+
+@pytest.mark.parametrize(
+    ("status", "expected"),
+    [
+        (404, "Once green leads, GET / must not return a 5xx."),
+        (500, f"the old leader fails that too (GET http://{BLUE_1}:8080/: 500)"),
+    ],
+)
+def test_the_result_names_the_paths_that_test_a_teams_own_server(world, probe, status, expected):
+    world.configure(dialect="http")
+    world.deploy(until_hook=TEST_TRAFFIC_HOOK)
+    probe.status = lambda url, _: StatusProbeResult(status, f"GET {url}: {status}")
+    assert world.invoke_hook() == "Succeeded"
+    assert "9 requests for /health" in world.evidence[0]["reason"]
+    assert expected in world.evidence[0]["reason"]
+
+
+def test_a_grpc_server_of_the_team_gets_no_request_for_the_root(world, monkeypatch):
+    monkeypatch.setattr(grpc, "stream", lambda *_: ())
+    world.configure(dialect="http", trial_grpc=True, trial_path="/health", websocket_path="")
+    world.deploy(until_hook=TEST_TRAFFIC_HOOK)
+    assert world.invoke_hook() == "Succeeded"
+    assert "GET /" not in world.evidence[0]["reason"]

@@ -164,7 +164,7 @@ def keep_the_last_good_copy(account, terminal):
 
 
 def reject_a_bad_leader(account, terminal):
-    terminal.edit_configuration({"service.trial_path": "/kv/trial"})
+    """The starter has no trial path, and there is no traffic that could fire an alarm."""
     service = install(account, terminal)
     service.put("first")
     output = terminal.run("quorumshift deploy --image v2 --yes", ROLLED_BACK)
