@@ -10,6 +10,12 @@ info:
     Any voter may be asked for a change. A node that cannot make it returns 421, and another one is asked.
     Every membership change may be repeated, and succeeds if it has already been made. Respond within 0.9 seconds. If a change takes longer,
     return 503 and continue with it, because the same request comes again. Snapshots and restarts may take longer.
+
+    Two releases share the log in every deployment and rollback, so add a new type of command in one release, and start writing it in the next.
+
+    A snapshot that one node sends to another should carry the `Checksums` of the state that it was taken from. The receiver refuses it if it
+    loads with a different value in a format that both have. It then keeps whatever state it had, reports `refusedSnapshot`, and doesn't
+    keep reloading the same snapshot. A leader should send a snapshot that it wrote itself, or its release's snapshot code stays untested.
 tags:
   - name: membership
     description: Moves the votes, on `raft.port`. You can omit `promote` and `transfer` if `raft.without` lists them.
@@ -48,7 +54,8 @@ paths:
       summary: Make the node at this address a learner.
       description: |
         A learner gets the log and has no vote. The id in the member list must be the one that the node itself tells.
-        A Raft without learners makes the node a voter at once.
+        A Raft without learners makes the node a voter at once. If your library needs the ID first, the leader asks the node for it
+        on your own peer port, because a waiting node has no status.
 
         After a recovery, the node may still have data from another cluster, or from before `/restart-alone`. If it has no leader, it must
         discard that data and take a new ID before it joins.
@@ -61,6 +68,11 @@ paths:
               required: [address]
               properties:
                 address: { $ref: "#/components/schemas/Address" }
+                acceptDataLoss:
+                  type: boolean
+                  description: >-
+                    Sent only under `--accept-data-loss`. The node then accepts a snapshot that loads with the wrong checksum, for this
+                    admission only.
       responses: &changes
         "204": { description: "A quorum has committed the change, now or before." }
         "409": { $ref: "#/components/responses/No" }
@@ -76,7 +88,9 @@ paths:
       operationId: promote
       tags: [membership]
       summary: Make a learner a voter.
-      description: Say 503 until it has the log, or nearly. A vote without the log holds up every write.
+      description: >-
+        Return 503 until the learner has applied its own admission and is at most 100 entries behind the leader, whatever your library
+        counts as caught up. A voter without the log holds up every write.
       responses: *changes
   /raft/members/{id}:
     parameters: *member
@@ -90,6 +104,8 @@ paths:
         remove itself says 409 and changes nothing.
 
         To support `recover`, a node that knows of its removal returns 503 for `/raft/status`, and `"data": false` for `/member`.
+        Most libraries never send a node its own removal, so have the leader tell it, or have it ask its peers. It keeps its data
+        until it's admitted again or gets `/restore`, so that a rollback can catch it up from the log.
       responses: *changes
   /raft/leader:
     post:
@@ -116,6 +132,9 @@ paths:
         Take a new snapshot for each request, even without a quorum. A node that isn't a member may return 503.
         quorumshift rejects a snapshot that is older than the `appliedIndex` that the node reported just before,
         and gives up after five minutes without a byte. It stores the response unchanged, and sends the same bytes to `/restore`.
+
+        Include everything that the state machine needs, such as client sessions, but not the member list, which `/restore` replaces.
+        If your library writes a folder, send it as an archive. If it needs a quorum for a snapshot, serialize the state machine yourself.
       responses:
         "200":
           description: The snapshot.
@@ -124,11 +143,68 @@ paths:
               required: true
               description: The snapshot includes every entry up to this index.
               schema: { $ref: "#/components/schemas/Index" }
+            Raft-Checksums:
+              description: >-
+                The `Checksums` of the live state at the snapshot's moment, as ASCII JSON of at most 1,000 bytes. quorumshift stores them
+                with the snapshot. If you can't compute them, omit the header and still send the snapshot.
+              schema: { type: string, maxLength: 1000 }
           content: &snapshot
             application/octet-stream:
               schema:
                 description: Your state in any format, followed by the 32 bytes of its SHA-256 hash.
         "503": { $ref: "#/components/responses/NotYet" }
+  /raft/test-restore:
+    post:
+      operationId: testRestore
+      tags: [data]
+      summary: Load a snapshot, save it again and load that, without starting a cluster.
+      description: |
+        Load the body into an empty state with the code of `/restore`. Save that state with the code of `/raft/snapshot`, discard it, and
+        load the new snapshot into another empty state. The states must share no files or global variables. Start no Raft, and keep nothing.
+        The node's own state, its `/member` response and its ability to be admitted must not change, during the test or after the caller hangs up.
+
+        A blue/green deployment sends the latest backup to an idle new task. A follower or a removed node may be asked too, to find out which
+        release is at fault, or whether a rollback would work. The body may be chunked. quorumshift first sends an empty one, and expects 400
+        from a node that would run the test, so check for 409 and 413 before you read it.
+      requestBody:
+        required: true
+        content: *snapshot
+      responses:
+        "200":
+          description: The checksums after each load. quorumshift compares them with each other, and with the snapshot's `Raft-Checksums`.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [loaded, reloaded]
+                properties:
+                  loaded: { $ref: "#/components/schemas/Checksums" }
+                  reloaded: { $ref: "#/components/schemas/Checksums" }
+        "400":
+          description: The upload is empty, broke off, or doesn't end with its SHA-256 hash.
+          content: &problem
+            application/json:
+              schema: { $ref: "#/components/schemas/Problem" }
+        "409":
+          description: Not now. The node is the leader, or is running another test or a restore. An admission may also end a test.
+          content: *problem
+        "413":
+          description: >-
+            The node lacks the memory or the disk space. One that holds a state must never risk it, so it runs the test only if a second
+            state fits into the memory limit in the ECS task metadata. On ECS, an unknown limit means no.
+          content: *problem
+        "422":
+          description: The release's own code failed or panicked.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [error, stage]
+                properties:
+                  error:
+                    type: string
+                    description: It reaches emails and CI output, so never quote the data or the state machine's error. Log those instead.
+                  stage: { enum: [load, save, reload, checksum] }
   /raft/checksum:
     post:
       operationId: checksum
@@ -151,7 +227,8 @@ paths:
         status until the next call, or until the node restarts alone or discards its data. Nothing is replicated.
 
         With `paused`, also stop acknowledging reads and writes, and report no leader. Keep the data, and keep serving the status, snapshots and the health
-        check. Only `/restart-alone`, or an admission to another cluster, ends the pause.
+        check. Only `/restart-alone`, or an admission to another cluster, ends the pause. The library can keep leading: refuse requests in your own
+        handler, and respond to this call only after the writes in flight have been applied, so that the next snapshot has every acknowledged one.
       requestBody:
         required: true
         content:
@@ -161,9 +238,7 @@ paths:
         "204": { description: "The node reports this hold." }
         "409":
           description: The request would end a pause, or would pause a node that is not the only voter, or the node is not a member.
-          content: &problem
-            application/json:
-              schema: { $ref: "#/components/schemas/Problem" }
+          content: *problem
         "503": { $ref: "#/components/responses/NotYet" }
   /member:
     post:
@@ -222,8 +297,10 @@ paths:
       tags: [recovery]
       summary: Restart as the only member of the same cluster, with this node's data.
       description: >-
-        Apply the whole log first, because its last entries may have been acknowledged. Keep the `cluster` ID, and don't let the term go back.
-        Respond within 60 seconds.
+        Keep and apply the whole log, including the entries that this node doesn't know to be committed, because the lost leader may have
+        acknowledged them. Some libraries' recipes, such as etcd's `--force-new-cluster`, discard them. Keep the `cluster` ID, and don't let the
+        term go back. Other survivors have the same `cluster` ID, and perhaps a higher term, so ignore their Raft messages until they have been
+        admitted again, for example by sending a random ID of this restart with every message. Respond within 60 seconds.
       security: []
       requestBody:
         required: true
@@ -242,10 +319,15 @@ paths:
       operationId: restore
       tags: [recovery]
       summary: Start a new cluster from a snapshot, with a new `cluster` ID and this node as its only member.
-      description: >-
+      description: |
         Don't start before you have received the last byte and verified the hash, because the old cluster serves until then. Don't
         refuse because another cluster has a quorum, since `raft check` restores onto a spare node. If the upload
         breaks off or stalls, or the snapshot can't be loaded, discard it and report `"data": false` again.
+
+        Start the new log at the current time in microseconds since 1970, which is below 2^53. That is above every index that the old cluster
+        could have used, even after the snapshot, so a state machine that keeps indexes as versions or fencing tokens never sees them fall.
+
+        Nodes that join later must get the restored data, which is in no log entry, so store the upload as Raft's own first snapshot.
       security: []
       requestBody:
         required: true
@@ -266,7 +348,8 @@ components:
       maxLength: 160
       description: >-
         The member's id in the Raft cluster. Each empty disk needs a new one: a task that comes back without its data,
-        perhaps at the same address, must not be taken for the voter that it replaces.
+        perhaps at the same address, must not be taken for the voter that it replaces. Nodes must therefore also verify each other's IDs
+        on every connection. `raft check` can test neither rule.
     Address:
       type: string
       minLength: 1
@@ -275,6 +358,13 @@ components:
     Index:
       type: integer
       minimum: 0
+    Checksums:
+      type: object
+      additionalProperties: { type: string }
+      description: >-
+        A state's checksum in each format that the release can compute, by the format's name, which may be empty. A release that changes the
+        format must also compute the previous one. The values in `Raft-Checksums` and from `/raft/test-restore` are never compared with
+        those in the status, so they may be hashed, provided that every release does the same.
     Status:
       type: object
       required: [id, cluster, term, leader, lastIndex, appliedIndex, members, membersCommitted]
@@ -297,7 +387,12 @@ components:
           description: The id of the leader that this node follows, or its own if it leads; null if it knows none.
         lastIndex:
           $ref: "#/components/schemas/Index"
-          description: The last entry that this node has in its log, or that it knows to be committed.
+          description: The last entry in this node's log, committed or not, or the last one in its snapshot if the log has none after that.
+        lastTerm:
+          $ref: "#/components/schemas/Index"
+          description: >-
+            The term of that entry. `recover` restarts the survivor with the highest `lastTerm`, and then the highest `lastIndex`. Unless
+            every survivor reports it, `recover` has to use `term`, and may choose one that lacks an acknowledged write.
         appliedIndex:
           $ref: "#/components/schemas/Index"
           description: The last entry that it has applied.
@@ -354,16 +449,24 @@ components:
               maxLength: 160
               description: >-
                 Equal states must have equal values, in every release. Compute it from the state itself and never from a snapshot, or it
-                can't reveal a snapshot that leaves something out.
+                can't reveal a snapshot that leaves something out. Hash a value that is empty, too long or not text.
             format:
               type: string
               maxLength: 160
               description: Change this when a release computes the value differently. Only values of the same format are compared.
+            previous:
+              $ref: "#/components/schemas/Checksums"
+              description: The same entry's checksum in earlier formats, each exactly as a release with that format would report its `value`.
             since:
               $ref: "#/components/schemas/Index"
               description: >-
                 The index of the last snapshot that this node loaded from another, or 0. Later copies never outvote the oldest one, because the
                 same snapshot bug may have damaged them all.
+        refusedSnapshot: &refusedSnapshot
+          type: boolean
+          description: >-
+            Whether the node is stuck because a peer's snapshot didn't load, or loaded with the wrong checksum. It clears when the node loads a
+            snapshot, catches up from the log, or is admitted again.
         hold:
           description: The body of the last `/raft/hold`, or null. Omit the key if you don't have that endpoint.
           oneOf: [{ $ref: "#/components/schemas/Hold" }, { type: "null" }]
@@ -386,7 +489,12 @@ components:
       content: *problem
     Waits:
       description: This node has no member list that includes it. It waits to be admitted, or has just been, or has been removed.
-      content: *problem
+      content:
+        application/json:
+          schema:
+            $ref: "#/components/schemas/Problem"
+            properties:
+              refusedSnapshot: *refusedSnapshot
     NotYet:
       description: Not yet. The same request may succeed in a moment.
       content: *problem

@@ -151,10 +151,9 @@ def test_checksum_reveals_a_snapshot_that_loses_data(start: Start) -> None:
     bench = start()
     leader, new = bench.leader(), bench.spare(0)
     assert bench.request(leader, "POST", "/add")[0] == 200
-    _, index = bench.download_snapshot(leader)
-    bench.add_learner(new)
-    checksums = bench.compute_checksums(leader, (leader, new))
-    assert [(one["value"], one["since"]) for one in checksums] == [("1", 0), ("0", index)]
+    bench.download_snapshot(leader)
+    retry_while_transient(bench, lambda: bench.control.admit(new, bench.voters))
+    until(bench, "its refusal", lambda: bench.status(new).get("refusedSnapshot"))
 
 
 def test_node_that_cannot_load_a_snapshot_keeps_running_and_gets_no_vote(start: Start) -> None:

@@ -37,12 +37,15 @@ func (n *node) serveSnapshot(w http.ResponseWriter, _ *http.Request) error {
 	}
 	defer file.Close()
 	m.dropFirstEntry(meta.Index)
-	at, content, err := readPosition(file)
+	at, content, err := readPreamble(file)
 	if err != nil {
 		return fmt.Errorf("cannot read the snapshot: %w", err)
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Raft-Applied-Index", strconv.FormatUint(at.Index, 10))
+	if header := at.Checksums.header(n.app.checksumFormat); header != "" {
+		w.Header().Set("Raft-Checksums", header)
+	}
 	hash := sha256.New()
 	if _, err := io.Copy(io.MultiWriter(w, hash), content); err != nil {
 		panic(http.ErrAbortHandler) // breaks the connection, so that the response doesn't look complete

@@ -1,6 +1,7 @@
 package quorumshift
 
 import (
+	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"errors"
 	"fmt"
@@ -24,7 +25,9 @@ func conflict(format string, arguments ...any) error {
 }
 
 type problem struct {
-	Error string `json:"error"`
+	Error           string `json:"error"`
+	Stage           string `json:"stage,omitempty"`
+	RefusedSnapshot bool   `json:"refusedSnapshot,omitzero"`
 }
 
 // endpoint is a handler that returns an error instead of writing it.
@@ -36,14 +39,21 @@ func (e endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if refused, ok := errors.AsType[refusal](err); ok {
 			status = refused.status
 		}
-		writeJSON(w, status, problem{err.Error()})
+		writeJSON(w, status, problem{Error: err.Error()})
 	}
 }
 
+// writeJSON encodes the whole body first, so that it never sends half a document. Invalid UTF-8, which a
+// service's error may contain, becomes U+FFFD.
 func writeJSON(w http.ResponseWriter, status int, body any) {
+	document, err := json.Marshal(body, jsontext.AllowInvalidUTF8(true))
+	if err != nil {
+		writeJSON(w, http.StatusInternalServerError, problem{Error: "cannot encode the response: " + err.Error()})
+		return
+	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.MarshalWrite(w, body) // fails only if the caller has gone
+	_, _ = w.Write(document) // fails only if the caller has gone
 }
 
 func readJSON(r *http.Request, body any) error {

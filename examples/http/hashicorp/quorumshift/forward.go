@@ -28,7 +28,7 @@ func (n *node) serveClient(w http.ResponseWriter, r *http.Request) {
 	}
 	body, err := newReplayableBody(r)
 	if err != nil {
-		writeJSON(w, http.StatusBadRequest, problem{"cannot read the request's body: " + err.Error()})
+		writeJSON(w, http.StatusBadRequest, problem{Error: "cannot read the request's body: " + err.Error()})
 		return
 	}
 	deadline := time.Now().Add(leaderWait)
@@ -45,7 +45,7 @@ func (n *node) serveClient(w http.ResponseWriter, r *http.Request) {
 		time.Sleep(retryInterval)
 	}
 	w.Header().Set("Retry-After", "1")
-	writeJSON(w, http.StatusServiceUnavailable, problem{"the request did not reach a leader. Try again"})
+	writeJSON(w, http.StatusServiceUnavailable, problem{Error: "the request did not reach a leader. Try again"})
 }
 
 // forward sends the request to the leader's peer port. It returns false, without having responded, if it's
@@ -78,7 +78,7 @@ func (n *node) forward(w http.ResponseWriter, r *http.Request, leader string) bo
 				responded = false
 				return
 			}
-			writeJSON(w, http.StatusBadGateway, problem{"the leader did not respond. The request may have taken effect"})
+			writeJSON(w, http.StatusBadGateway, problem{Error: "the leader did not respond. The request may have taken effect"})
 		},
 	}
 	ctx, cancel := context.WithCancel(r.Context())

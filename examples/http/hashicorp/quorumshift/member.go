@@ -73,13 +73,18 @@ func newMember(n *node, id string, h history, data *storage) *member {
 		if findServer(list.Servers, id) != nil || m.wasIncluded() {
 			m.learn(list)
 		}
+		if own := findServer(list.Servers, id); own != nil && own.Suffrage == raft.Voter {
+			n.acceptsDataLoss.Store(false)
+		}
 	}
 	m.machine.onSnapshot = m.limitLog
+	m.machine.onRefusal = m.deleteUnloadedSnapshots
+	m.machine.acceptsDataLoss = n.acceptsDataLoss.Load
 	return m
 }
 
 func (m *member) start() (err error) {
-	m.raft, err = raft.NewRaft(m.config, m.machine, m.entries, m.entries, m.snapshots, m.transport)
+	m.raft, err = raft.NewRaft(m.config, m.machine, m.entries, m.entries, ownSnapshots{m.snapshots, m}, m.transport)
 	if err == nil {
 		m.log.member.Store(m)
 	}
@@ -139,6 +144,18 @@ func (m *member) leader() string {
 func (m *member) term() uint64 {
 	term, _ := strconv.ParseUint(m.raft.Stats()["term"], 10, 64)
 	return term
+}
+
+// lastEntry returns the index and the term at which the log ends, which may be in a snapshot.
+func (m *member) lastEntry() (index, term uint64) {
+	stats := m.raft.Stats()
+	for _, source := range []string{"last_snapshot", "last_log"} {
+		if found, _ := strconv.ParseUint(stats[source+"_index"], 10, 64); found > index {
+			index = found
+			term, _ = strconv.ParseUint(stats[source+"_term"], 10, 64)
+		}
+	}
+	return index, term
 }
 
 // servers returns the latest member list in the log, and whether it's committed.

@@ -18,8 +18,9 @@ const (
 
 // target is the node that a membership change is about.
 type target struct {
-	ID      string `json:"id"`
-	Address string `json:"address"`
+	ID             string `json:"id"`
+	Address        string `json:"address"`
+	AcceptDataLoss bool   `json:"acceptDataLoss"`
 }
 
 // change runs a membership change on the leader, and responds within responseTimeout. A slower change
@@ -79,13 +80,18 @@ func (n *node) admit(m *member, t target) error {
 		if peer.ID != string(servers[i].ID) || peer.History != m.history && peer.History != (history{}) {
 			return conflict("%s had that address. Remove it first", servers[i].ID)
 		}
+		if t.AcceptDataLoss && servers[i].Suffrage != raft.Voter { // the first request may have lacked it
+			if _, err := n.ask(t.Address, "/join", invitation{m.history, true}, peerTimeout); err != nil {
+				return err
+			}
+		}
 		return requireCommitted(committed)
 	}
 	// The node may discard its data for us, so make sure that this cluster still works.
 	if err := m.log.barrier(); err != nil {
 		return err
 	}
-	peer, err := n.ask(t.Address, "/join", m.history, 2*quorumTimeout)
+	peer, err := n.ask(t.Address, "/join", invitation{m.history, t.AcceptDataLoss}, 2*quorumTimeout)
 	if err != nil {
 		return err
 	}

@@ -22,8 +22,9 @@ type application struct {
 
 // instance is one state machine, and the handler that reads it.
 type instance struct {
-	state   StateMachine
-	handler http.Handler
+	state     StateMachine
+	handler   http.Handler
+	checksums map[string]func() string // by format
 }
 
 // node is the process. It outlives its members: a recovery replaces one member with another.
@@ -39,6 +40,9 @@ type node struct {
 	member    atomic.Pointer[member] // nil until the node founds or joins a cluster
 	restoring atomic.Bool
 	seen      atomic.Bool // whether the node has ever seen a cluster
+
+	acceptsDataLoss atomic.Bool // from an admission that says so until the promotion or the next admission
+	testing         sync.Mutex  // held during a test restore
 
 	search leaderSearch
 }

@@ -72,9 +72,15 @@ func (n *node) peerAPI() http.Handler {
 	})
 }
 
+// invitation is what a leader tells a node before admitting it.
+type invitation struct {
+	history
+	AcceptDataLoss bool `json:"acceptDataLoss,omitzero"`
+}
+
 // serveJoin prepares this node for a leader that is about to admit it, and returns the ID to admit.
 func (n *node) serveJoin(w http.ResponseWriter, r *http.Request) error {
-	var leader history
+	var leader invitation
 	if err := readJSON(r, &leader); err != nil {
 		return err
 	}
@@ -83,11 +89,15 @@ func (n *node) serveJoin(w http.ResponseWriter, r *http.Request) error {
 	if n.restoring.Load() {
 		return errRestoring
 	}
-	if m := n.member.Load(); m != nil && m.history != leader {
+	if m := n.member.Load(); m != nil && m.history != leader.history {
 		if n.hasLiveCluster() {
 			return conflict("%s is a member of another cluster that has a quorum. Remove it there first", m.id)
 		}
 		n.discard("it is being admitted to another cluster, or to one that was restarted alone")
+	}
+	n.acceptsDataLoss.Store(leader.AcceptDataLoss)
+	if m := n.member.Load(); m != nil {
+		m.machine.refused.Store(nil)
 	}
 	writeJSON(w, http.StatusOK, n.report())
 	return nil

@@ -133,12 +133,15 @@ func (n *node) restore(upload io.Reader) (_ *member, err error) {
 }
 
 func (m *member) receive(upload io.Reader) error {
+	// A state machine may keep indexes, as versions or fencing tokens, and the old cluster may have handed out
+	// more after the snapshot. No cluster writes an entry every microsecond, so the clock is above them all.
+	index := uint64(time.Now().UnixMicro())
 	alone := raft.Configuration{Servers: []raft.Server{voter(m.id)}}
-	sink, err := m.snapshots.Create(raft.SnapshotVersionMax, 1, 1, alone, 1, m.transport)
+	sink, err := m.snapshots.Create(raft.SnapshotVersionMax, index, 1, alone, index, m.transport)
 	if err != nil {
 		return err
 	}
-	err = writePosition(sink, position{1, memberList{1, alone.Servers}})
+	err = writePreamble(sink, preamble{position: position{index, memberList{index, alone.Servers}}})
 	if err == nil {
 		err = copyVerified(sink, upload)
 	}

@@ -5,7 +5,7 @@
 // the Raft library with its log and state. The node listens on four ports:
 //
 //	service    your handler, served by the leader    forward.go, attempt.go, leader.go
-//	raft       membership, snapshots and checksums   status.go, membership.go, data.go
+//	raft       membership, snapshots and checksums   status.go, membership.go, data.go, testrestore.go
 //	bootstrap  the first cluster, and recovery       bootstrap.go, recovery.go
 //	peer       everything between nodes              peers.go, transport.go
 //
@@ -33,9 +33,9 @@ import (
 type StateMachine interface {
 	raft.FSM
 
-	// Checksum returns up to 160 characters that are equal for equal states. It never runs at the same
-	// time as Apply, so writes wait for it. Don't share code with Snapshot, or the checksum can't reveal
-	// a snapshot that leaves something out.
+	// Checksum returns a string that is equal for equal states. It never runs at the same time as Apply,
+	// so writes wait for it, at each snapshot too. Don't share code with Snapshot, or the checksum can't
+	// reveal a snapshot that leaves something out.
 	Checksum() string
 }
 
@@ -53,8 +53,22 @@ type Service[S StateMachine] struct {
 	// ChecksumFormat must change when a release computes the checksum differently.
 	ChecksumFormat string
 
+	// OldChecksums computes the checksums of earlier releases, by their ChecksumFormat. A release that
+	// changes the format needs the previous one here, or its data can't be compared with the old tasks'.
+	OldChecksums map[string]func(S) string
+
 	// Configure can change the library's settings, such as its timeouts. It's optional.
 	Configure func(*raft.Config)
+}
+
+func (s Service[S]) newInstance(log *Log) instance {
+	state := s.New()
+	formats := map[string]func() string{}
+	for format, compute := range s.OldChecksums {
+		formats[format] = func() string { return compute(state) }
+	}
+	formats[s.ChecksumFormat] = state.Checksum
+	return instance{state, s.Handler(state, log), formats}
 }
 
 // Run serves until the task has to stop, and returns nil after an orderly shutdown.
@@ -75,10 +89,7 @@ func Run[S StateMachine](service Service[S], arguments []string) error {
 	defer os.RemoveAll(folder)
 
 	n := newNode(task, folder, application{
-		create: func(log *Log) instance {
-			state := service.New()
-			return instance{state, service.Handler(state, log)}
-		},
+		create:         service.newInstance,
 		healthPath:     cmp.Or(service.HealthPath, "/health"),
 		checksumFormat: service.ChecksumFormat,
 		configure:      service.Configure,
@@ -140,6 +151,7 @@ func (n *node) raftAPI() http.Handler {
 	mux.Handle("DELETE /raft/members/{id}", n.change(n.remove))
 	mux.Handle("POST /raft/leader", n.change(n.transfer))
 	mux.Handle("GET /raft/snapshot", endpoint(n.serveSnapshot))
+	mux.Handle("POST /raft/test-restore", endpoint(n.serveTestRestore))
 	mux.Handle("POST /raft/checksum", endpoint(n.serveChecksum))
 	mux.Handle("PUT /raft/hold", endpoint(n.serveHold))
 	return mux

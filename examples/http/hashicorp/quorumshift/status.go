@@ -13,11 +13,13 @@ type status struct {
 	Term             uint64         `json:"term"`
 	Leader           *string        `json:"leader"`
 	LastIndex        uint64         `json:"lastIndex"`
+	LastTerm         uint64         `json:"lastTerm"`
 	AppliedIndex     uint64         `json:"appliedIndex"`
 	Members          []listedMember `json:"members"`
 	MembersCommitted bool           `json:"membersCommitted"`
 	Checksum         *checksum      `json:"checksum"`
 	Hold             *hold          `json:"hold"`
+	RefusedSnapshot  bool           `json:"refusedSnapshot,omitzero"`
 }
 
 type listedMember struct {
@@ -28,11 +30,23 @@ type listedMember struct {
 
 func (n *node) serveStatus(w http.ResponseWriter, _ *http.Request) error {
 	m := n.member.Load()
-	switch {
-	case m == nil:
+	if m == nil {
 		return errors.New("this node is waiting to be admitted")
-	case m.isRemoved():
-		return errors.New("this node has been removed from its cluster")
+	}
+	refused := m.machine.refused.Load() != nil
+	result, err := m.status()
+	if err != nil {
+		writeJSON(w, http.StatusServiceUnavailable, problem{Error: err.Error(), RefusedSnapshot: refused})
+		return nil
+	}
+	result.RefusedSnapshot = refused
+	writeJSON(w, http.StatusOK, result)
+	return nil
+}
+
+func (m *member) status() (status, error) {
+	if m.isRemoved() {
+		return status{}, errors.New("this node has been removed from its cluster")
 	}
 	// Read the term first, so that a leader that is deposed during this call can't claim the next term.
 	result := status{ID: m.id, Cluster: m.history.Cluster, Term: m.term(), Hold: m.hold.Load()}
@@ -41,7 +55,10 @@ func (n *node) serveStatus(w http.ResponseWriter, _ *http.Request) error {
 	}
 	servers, committed := m.servers()
 	if len(servers) == 0 || findServer(servers, m.id) == nil && !m.wasIncluded() {
-		return errors.New("this node has been admitted, and is still receiving the data")
+		if m.machine.refused.Load() != nil {
+			return status{}, errors.New("this node has refused the leader's snapshot. Its log has the reason")
+		}
+		return status{}, errors.New("this node has been admitted, and is still receiving the data")
 	}
 	result.MembersCommitted = committed
 	for _, server := range servers {
@@ -53,7 +70,7 @@ func (n *node) serveStatus(w http.ResponseWriter, _ *http.Request) error {
 	}
 	result.Checksum = m.machine.checksum.Load()
 	result.AppliedIndex = m.applied().Index
-	result.LastIndex = max(m.raft.LastIndex(), result.AppliedIndex)
-	writeJSON(w, http.StatusOK, result)
-	return nil
+	result.LastIndex, result.LastTerm = m.lastEntry()
+	result.LastIndex = max(result.LastIndex, result.AppliedIndex)
+	return result, nil
 }

@@ -19,10 +19,21 @@ const entryOverhead = 200
 // disk is lost together with its process. Snapshots are files, so that none is ever in memory as a whole.
 type storage struct {
 	folder    string
-	entries   *raft.InmemStore
+	entries   entryStore
 	snapshots *raft.FileSnapshotStore
 	machine   *machine
 	log       *Log
+}
+
+// entryStore corrects the library's store, which reports 0 as the first index of an empty log, and then
+// counts up from there to delete. After a restore, that would take months.
+type entryStore struct{ *raft.InmemStore }
+
+func (s entryStore) DeleteRange(from, to uint64) error {
+	if from == 0 {
+		return nil
+	}
+	return s.InmemStore.DeleteRange(from, to)
 }
 
 func newStorage(parent string, app application) (*storage, error) {
@@ -35,7 +46,7 @@ func newStorage(parent string, app application) (*storage, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &storage{folder: folder, entries: raft.NewInmemStore(), snapshots: snapshots, log: &Log{}}
+	s := &storage{folder: folder, entries: entryStore{raft.NewInmemStore()}, snapshots: snapshots, log: &Log{}}
 	s.machine = newMachine(func() instance { return app.create(s.log) }, app.checksumFormat)
 	return s, nil
 }

@@ -13,6 +13,8 @@ import (
 	"time"
 )
 
+const metadataVariable = "ECS_CONTAINER_METADATA_URI_V4"
+
 // task is what the process learns from its arguments and its environment.
 type task struct {
 	address  string
@@ -56,21 +58,30 @@ func readTask(arguments []string) (task, error) {
 	return t, nil
 }
 
-func fetchOwnAddress() (string, error) {
-	url := os.Getenv("ECS_CONTAINER_METADATA_URI_V4")
+// fetchMetadata reads a document of the ECS task metadata. The path "" describes the container.
+func fetchMetadata(path string, document any) error {
+	url := os.Getenv(metadataVariable)
 	if url == "" {
-		return "", errors.New("ECS_CONTAINER_METADATA_URI_V4 is not set")
+		return errors.New(metadataVariable + " is not set")
 	}
-	client := http.Client{Transport: &http.Transport{}, Timeout: 10 * time.Second} // never through a proxy
-	response, err := client.Get(url)
+	// It never goes through a proxy.
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 10 * time.Second}
+	response, err := client.Get(url + path)
 	if err != nil {
-		return "", err
+		return err
 	}
 	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s returned %s", url+path, response.Status)
+	}
+	return json.UnmarshalRead(response.Body, document)
+}
+
+func fetchOwnAddress() (string, error) {
 	var container struct {
 		Networks []struct{ IPv4Addresses []string }
 	}
-	if err := json.UnmarshalRead(response.Body, &container); err != nil {
+	if err := fetchMetadata("", &container); err != nil {
 		return "", err
 	}
 	if len(container.Networks) == 0 || len(container.Networks[0].IPv4Addresses) == 0 {
