@@ -132,6 +132,7 @@ def test_contract_is_valid_openapi_and_lists_exactly_the_adapters_requests() -> 
         ("post", LEADER),
         ("get", SNAPSHOT),
         ("post", CHECKSUM),
+        ("post", "/raft/test-restore"),
         ("put", HOLD),
         *(("post", path) for path in ("/member", "/bootstrap", "/restart-alone", "/restore")),
     }
