@@ -188,7 +188,7 @@ DEPLOY = (
     State(
         "SnapshotOrNot",
         StateType.CHOICE,
-        "Does `[raft] snapshot_days` require a snapshot before the deployment?",
+        "Must a canary be skipped, or does `[raft] snapshot_days` require a snapshot first?",
         _BEFORE,
     ),
     State(
@@ -415,7 +415,8 @@ DEPLOY = (
     State(
         SKIPPED,
         StateType.SUCCEED,
-        "Skipped as requested, because another deployment or a freeze was in progress.",
+        "Skipped, because another deployment or a freeze was in progress, or because a canary "
+        "couldn't compare the data.",
         _END,
     ),
 )

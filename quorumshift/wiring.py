@@ -356,6 +356,7 @@ class Wiring:
                 enabled=settings.replace_due_nodes,
                 frozen=why_frozen(settings.freezes, settings.freeze_time_zone, clock.now()),
                 needs_approval=bool(settings.approve),
+                declines_backups=settings.declines_backups,
             ),
             notifier=self.notifier,
             sent=self.sent,
@@ -768,7 +769,8 @@ class Wiring:
 
             certificates = NodeCertificates(self.access, self.settings.raft_port)
         tasks = self.task_checks if self.settings.raft_secret else None
-        return ClusterWarnings(self.raft, certificates, tasks)
+        wants_checksums = self.server_kind.is_own_code and not self.settings.declines_backups
+        return ClusterWarnings(self.raft, certificates, tasks, wants_checksums)
 
     @property
     def task_checks(self) -> TaskChecks | None:

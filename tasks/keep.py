@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import Any
 
 from quorumshift.domain.cluster.state import SAME_PROBLEM_SECONDS
+from quorumshift.domain.cluster.warnings import NO_CHECKSUMS
 from quorumshift.domain.deployment.poll import build_embedded_metrics
 from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.messages.notice import build_periodic_cleanup_notice, build_warning_notice
@@ -66,12 +67,13 @@ def run_and_report(
 
 
 def send_warnings() -> None:
-    """Notify the operator of each of the cluster's warnings, once a day. Raises ``Transient``."""
+    """Notify the operator of each of the cluster's warnings when it's due. Raises ``Transient``."""
     app = wiring()
     day = app.clock.now() // SAME_PROBLEM_SECONDS
     for warning in app.warnings.find(lambda: app.observer.observe(deployment=None)):
         notice = build_warning_notice(app.messages.service, warning)
-        app.alerter.notify_once(f"{warning.code}-{day:.0f}", notice)
+        cause = warning.code if warning.code == NO_CHECKSUMS else f"{warning.code}-{day:.0f}"
+        app.alerter.notify_once(cause, notice)
 
 
 def _emit_gap_count(gaps: int) -> None:

@@ -18,6 +18,7 @@ from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.domain.upgrades import compare_releases, explain_refused_upgrade
 from quorumshift.names import (
     LAUNCHERS,
+    MISSING_ENDPOINT,
     REVISIONS_IN_USE,
     TRY_CLIENT_SECRET,
     TRY_HEALTH_CHECK,
@@ -143,6 +144,15 @@ def _try_client_secret(secret: dict[str, str]) -> dict[str, Any]:
     return {TRY_CLIENT_SECRET: problem}
 
 
+def _report_missing_endpoint(_: object) -> dict[str, Any]:
+    """Tell ``install`` whether the running version has what ``raft.checksums`` requires."""
+    from quorumshift.usecases.backup_test import find_missing_endpoint
+
+    app = wiring()
+    tester, cluster = app.restore_tester, app.observer.observe(deployment=None)
+    return {MISSING_ENDPOINT: find_missing_endpoint(tester, cluster) if tester else ""}
+
+
 def _list_addresses() -> list[str]:
     return [task.address for task in wiring().service.roster(None).tasks]
 
@@ -167,6 +177,7 @@ def _try_health_check(request: dict[str, Any]) -> dict[str, Any]:
 QUERIES: Mapping[str, Query] = {
     VARIABLES: _report_variables,
     LAUNCHERS: _report_launchers,
+    MISSING_ENDPOINT: _report_missing_endpoint,
     TRY_CLIENT_SECRET: _try_client_secret,
     REVISIONS_IN_USE: _report_revisions_in_use,
     TRY_HEALTH_CHECK: _try_health_check,

@@ -25,5 +25,6 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         search_for_data=lambda: data_search().search_all_tasks(),
         list_other_routes=app.list_other_routes,
         is_blue_green=not event.get("nodeByNode"),
+        declines_backups=app.settings.declines_backups,
     )
     return verifier.verify(state)

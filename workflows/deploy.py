@@ -149,6 +149,7 @@ def connect_preparation(
     machine.when("IsItBuilt", "$.build.status", "running", "WaitForBuild")
     machine.otherwise("IsItBuilt", "RegisterTaskDefinition")
     machine.chain("RegisterTaskDefinition", "VerifyRaft", "SnapshotOrNot")
+    machine.when_present("SnapshotOrNot", "$.verification.skipped", "Skipped")
     machine.when_present("SnapshotOrNot", "$.snapshot", "SaveSnapshot")
     machine.otherwise("SnapshotOrNot", after_snapshot)
     machine.chain("SaveSnapshot", after_snapshot)

@@ -58,7 +58,8 @@ def back_up_installation(service: Service, *, is_first: bool) -> str:
     up the cluster. Return why the installation fails, or an empty string.
 
     Only a team's own server may be unable to send snapshots. So every ``install`` asks it for one,
-    and fails without it. For other servers, an error is only reported.
+    and fails without it, or without the endpoints that ``raft.checksums`` requires. For other
+    servers, an error is only reported.
     """
     configuration = service.configuration
     must_prove = choices.kind_rules(configuration.raft.dialect).is_own_code
@@ -81,6 +82,12 @@ def back_up_installation(service: Service, *, is_first: bool) -> str:
             )
         tell(
             f"The cluster has no snapshot yet: {error}. Check it later with `quorumshift snapshot`."
+        )
+    if configuration.raft.checksums and (missing := service.live.observe.find_missing_endpoint()):
+        return (
+            f"The stacks are up to date, but the backups can't be tested: {missing} "
+            "(docs/raft-over-http.yaml). Deploy a version that does. To run without that test, "
+            "remove raft.checksums and run `quorumshift install` again."
         )
     return ""
 

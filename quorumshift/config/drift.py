@@ -73,5 +73,10 @@ def apply_function_settings(written: Configuration, settings: Settings) -> Confi
         deployment=deployment,
         trial=trial,
         images=replace(written.images, allow=settings.images_allow),
-        raft=replace(written.raft, snapshot_days=snapshot_days, **asdict(settings.policy)),
+        raft=replace(
+            written.raft,
+            snapshot_days=snapshot_days,
+            checksums=settings.requires_checksums,
+            **asdict(settings.policy),
+        ),
     )

@@ -33,6 +33,7 @@ def safeguards_of_settings(settings: Settings) -> Safeguards:
         bake=bool(settings.bake_minutes),  # keeps blue running after the handover
         trial=bool(settings.trial_requests),  # the load test of the green tasks
         snapshots=bool(settings.snapshots),
+        checksums=settings.requires_checksums,
         tolerance=settings.policy.tolerance,
         minimum_voters=settings.policy.minimum_voters,
         environment=settings.environment_name,

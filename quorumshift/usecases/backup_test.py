@@ -80,6 +80,17 @@ class BackupTest:
         )
 
 
+def find_missing_endpoint(tester: RestoreTester, cluster: ClusterObservation) -> str:
+    """Say which endpoint of ``raft.checksums`` a voter lacks, or return an empty string."""
+    for node in cluster.voters:
+        if node.report and node.report.lacks_checksum:
+            return f"{node.address} does not implement POST /raft/checksum"
+        refusal = tester.probe(node.address) if node.report else None
+        if refusal and refusal.status is RestoreStatus.MISSING:
+            return refusal.problem
+    return ""
+
+
 def _list_old_followers(cluster: ClusterObservation) -> list[str]:
     """Return the running release's followers, or none if the cluster can't spare one. The test
     needs memory for a second copy of the data."""

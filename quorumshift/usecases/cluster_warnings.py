@@ -10,7 +10,12 @@ from quorumshift.domain.cluster.credentials import (
     warn_of_task_access,
 )
 from quorumshift.domain.cluster.observation import ClusterObservation, RaftRole
-from quorumshift.domain.cluster.warnings import ClusterWarning, warn_of_low_space
+from quorumshift.domain.cluster.warnings import (
+    ClusterWarning,
+    must_keep_copies,
+    warn_of_low_space,
+    warn_of_missing_checksums,
+)
 from quorumshift.domain.errors import MissingResource, Transient
 from quorumshift.ports.raft import Certificates, HasQuota, RaftControl, TaskChecks
 
@@ -18,21 +23,26 @@ from quorumshift.ports.raft import Certificates, HasQuota, RaftControl, TaskChec
 @dataclass(frozen=True, slots=True)
 class ClusterWarnings:
     """``certificates`` is ``None`` without TLS, and ``tasks`` unless the nodes have credentials
-    and a launcher that can check them."""
+    and a launcher that can check them. ``wants_checksums`` is set for a team's own server, unless
+    it declines backups."""
 
     raft: RaftControl
     certificates: Certificates | None = None
     tasks: TaskChecks | None = None
+    wants_checksums: bool = False
 
     def find(self, observe: Callable[[], ClusterObservation]) -> tuple[ClusterWarning, ...]:
         """Return the warnings, most urgent first. ``observe`` is only called if a check needs it.
         Raises ``Transient``."""
         has_quota = hasattr(self.raft, "fetch_usage")
-        if not (has_quota or self.certificates or self.tasks):
+        if not (has_quota or self.certificates or self.tasks or self.wants_checksums):
             return ()
         cluster = observe()
         space = _check_space(cast(HasQuota, self.raft), cluster) if has_quota else ()
-        return (*space, *self._check_credentials(cluster))
+        warnings = [*space, *self._check_credentials(cluster)]
+        if must_keep_copies(cluster, declines_backups=not self.wants_checksums):
+            warnings.append(warn_of_missing_checksums())
+        return tuple(warnings)
 
     def _check_credentials(self, cluster: ClusterObservation) -> Iterator[ClusterWarning]:
         # A member that didn't respond would only delay the result.

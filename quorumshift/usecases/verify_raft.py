@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorumshift.domain.cluster.degraded import has_only_blue_voters
+from quorumshift.domain.cluster.warnings import UNCOMPARED, must_keep_copies
 from quorumshift.domain.deleted_resources import describe_missing_alarm
 from quorumshift.domain.deployment.empty_start import NO_DATA, DataFindings
 from quorumshift.domain.deployment.existing_service import LEFT_BEHIND
@@ -42,19 +43,23 @@ class RaftVerifier:
     search_for_data: Callable[[], DataFindings | None]
     list_other_routes: Callable[[], Sequence[str]]
     is_blue_green: bool
+    declines_backups: bool = False
 
     def verify(self, state: DeployState) -> dict[str, Any]:
         """Wait until the cluster is healthy, and return the verdict as JSON.
 
         The result also lists any alarms to ignore, such as those that ``ignoreFiringAlarms`` or
         ``allowDegraded`` overrides. They're recorded now so that a retry of ``CreateDeployment``
-        can't add an alarm that the new version caused.
+        can't add an alarm that the new version caused. ``skipped`` says why a canary must not run.
         """
         if state.allows_degraded and (findings := self.search_for_data()):
             return self._verify_empty_start(findings)
         health = self._wait_until_healthy()
         result = dict(to_json(health.verdict))
         request = state.known_request
+        keeps_copies = must_keep_copies(health.observation, declines_backups=self.declines_backups)
+        if request and request.is_canary and keeps_copies:
+            return result | {"skipped": UNCOMPARED}
         # The guard keeps its own list, in the deployment's record.
         if request and self.is_blue_green:
             self._refuse_other_routes(request, state)

@@ -31,8 +31,8 @@ def add_to(command: Any) -> None:
 def _run(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.cli.snapshot_saving import save_leader_snapshot
     from quorumshift.domain.snapshots.occasions import Occasion, list_snapshots
-    from quorumshift.report.read.snapshots import fetch_snapshots
-    from quorumshift.report.render.snapshots import format_all_snapshots
+    from quorumshift.report.read.snapshots import fetch_last_test_restore, fetch_snapshots
+    from quorumshift.report.render.snapshots import describe_last_test_restore, format_all_snapshots
 
     if not service.configuration.raft.snapshot_days:
         raise InvalidRequest(
@@ -48,5 +48,10 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     if (snapshots := fetch_snapshots(service.live)) is None:  # it has printed the reason
         return ExitCode.BROKEN
     listed, command = list_snapshots(snapshots), command_line("recover", options, with_file=True)
-    put(options.output, listed, lambda: format_all_snapshots(listed, command))
+
+    def format_text() -> str:
+        text, at = format_all_snapshots(listed, command), fetch_last_test_restore(service.live)
+        return text if at is None else f"{text}\n{describe_last_test_restore(at)}"
+
+    put(options.output, listed, format_text)
     return ExitCode.OK

@@ -119,6 +119,8 @@ class MemberStatus:
     """Whether its data directories hold unreplicated data, which its replacement must find."""
     release: tuple[int, ...] = ()
     """The server's major, minor and patch version, if it reports them."""
+    lacks_checksum: bool = False
+    """Whether it's a team's own server that can't compute a checksum of its data."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,11 +1,16 @@
 """Finds the problems that will cause an outage later, while the cluster still works.
 
 In both modes, ``status`` shows them, and the periodic reconciler sends each one once a day.
+``NO_CHECKSUMS`` is sent only once, because nothing gets worse while it lasts.
 """
 
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from quorumshift.domain.cluster.observation import ClusterObservation
+
+NO_CHECKSUMS = "no-checksums"
+UNCOMPARED = "the server has no checksums, so nothing would show that the new tasks lack data"
 _WARNING_PERCENTS = (80, 90, 95)
 """Each of these sends a new alert. The first leaves time for a deployment."""
 _LARGEST_QUOTA = 8 << 30
@@ -38,6 +43,24 @@ class DatabaseUsage:
     @property
     def percent(self) -> int:
         return 100 * self.size // self.quota
+
+
+def must_keep_copies(cluster: ClusterObservation, *, declines_backups: bool) -> bool:
+    """Whether only an operator may replace the healthy voters, because the copies that a team's own
+    snapshot code makes can't be compared. A team that declines backups has accepted such a loss."""
+    lacks_checksum = any(node.report and node.report.lacks_checksum for node in cluster.voters)
+    return lacks_checksum and not declines_backups
+
+
+def warn_of_missing_checksums() -> ClusterWarning:
+    """Explain what ``must_keep_copies`` turns off."""
+    return ClusterWarning(
+        NO_CHECKSUMS,
+        "the copies can't be compared",
+        f"The scheduled canary and zone rebalancing won't run, because {UNCOMPARED}",
+        "deploy a version that implements POST /raft/checksum, or set raft.snapshot_days = 0 if "
+        "you can afford to lose the data; see `quorumshift manual your-own-raft#checksums`",
+    )
 
 
 def warn_of_low_space(usages: Iterable[DatabaseUsage], full_advice: str) -> list[ClusterWarning]:

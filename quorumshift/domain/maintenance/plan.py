@@ -22,7 +22,8 @@ from datetime import UTC, datetime
 
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.naming import replace_addresses_with_names
-from quorumshift.domain.cluster.observation import quorum
+from quorumshift.domain.cluster.observation import ClusterObservation, quorum
+from quorumshift.domain.cluster.warnings import UNCOMPARED, must_keep_copies
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.maintenance.notices import Retirement, find_task_retirements
 from quorumshift.domain.reconciler.periodic import RECONCILER_INTERVAL_SECONDS
@@ -103,6 +104,8 @@ class Circumstances:
     """When the last replacement ended, whatever has run since. It delays only ``wrong-zone``."""
     failing: bool = False
     """Recently started tasks are failing."""
+    declines_backups: bool = False
+    """``raft.snapshot_days`` is set to 0."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,12 +138,12 @@ class DuePlan:
 
         The key changes with the rule and the tasks, and daily once the plan is urgent. Waiting for
         another replacement is never reported. Waiting for the quorum is reported only when urgent,
-        because a node may just be restarting.
+        because a node may just be restarting. Missing checksums have their own alert.
         """
         import hashlib  # only here: it loads OpenSSL, which is slow
 
         may_be_temporary = self.rule is Rule.QUORUM_NEEDS_IT and not self.is_urgent
-        if may_be_temporary or self.rule is Rule.ONE_AT_A_TIME:
+        if may_be_temporary or self.rule in (Rule.ONE_AT_A_TIME, Rule.COPIES_UNKNOWN):
             return ""
         day_if_urgent = self.at // 86_400 if self.is_urgent else False
         identity = (sorted(node.task for node in self.nodes), day_if_urgent)
@@ -287,7 +290,7 @@ def _find_gate(
         )
         return Gate(Rule.BACKOFF, f"{why} Run `quorumshift status` for next steps.")
     if nodes[0].due is ReplacementReason.WRONG_ZONE:
-        gate = _find_wrong_zone_gate(cluster.at, circumstances)
+        gate = _find_wrong_zone_gate(cluster, circumstances)
         if gate:
             return gate
     if not urgent and (circumstances.needs_approval or circumstances.frozen):
@@ -335,12 +338,17 @@ def _find_spacing_gate(
     return Gate(Rule.ONE_AT_A_TIME, why)
 
 
-def _find_wrong_zone_gate(now: float, circumstances: Circumstances) -> Gate | None:
+def _find_wrong_zone_gate(cluster: ClusterObservation, circumstances: Circumstances) -> Gate | None:
     """Return the rule that postpones a zone rebalance, if any. A rebalance has no deadline, so it
-    waits indefinitely for an approval or a freeze, and for a day after any replacement."""
+    waits indefinitely for checksums, an approval or a freeze, and for a day after any
+    replacement."""
+    if must_keep_copies(cluster, declines_backups=circumstances.declines_backups):
+        return Gate(
+            Rule.COPIES_UNKNOWN, f"They are not replaced automatically, because {UNCOMPARED}."
+        )
     if circumstances.replaced_at:
         next_at = circumstances.replaced_at + _BACKOFF_SECONDS[False]  # never urgent
-        if now < next_at:
+        if cluster.at < next_at:
             why = (
                 f"A replacement ran recently, so the next one waits until {_format_time(next_at)}."
             )

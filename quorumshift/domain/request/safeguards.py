@@ -29,6 +29,7 @@ class Safeguards:
     tolerance: int = 0
     minimum_voters: int = 0
     environment: str = ""
+    checksums: bool = False
 
     def without_overrides(self, request_keys: Collection[str]) -> Safeguards:
         """Leave out the safeguards that a request with these keys sets or turns off itself."""
@@ -51,6 +52,7 @@ class Safeguards:
             and set(self.alarms or ()) - set(deployed.alarms),
             "trial.requests": self.trial and not deployed.trial,
             "raft.snapshot_days": self.snapshots and not deployed.snapshots,
+            "raft.checksums": self.checksums and not deployed.checksums,
             "raft.tolerance": self.tolerance > deployed.tolerance,
             "raft.minimum_voters": self.minimum_voters > deployed.minimum_voters,
         }

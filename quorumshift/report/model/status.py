@@ -155,6 +155,9 @@ class SnapshotStatus:
     """The snapshots that don't expire, because the cluster may have lost data after them."""
     interval_seconds: int = 0
     """How often a scheduled snapshot is saved if the data changes."""
+    last_test_restore: str | None = None
+    """When a backup last passed a deployment's test restore, or empty if none has. It's ``None``
+    unless the service deploys your own Raft server blue/green."""
 
 
 @dataclass(frozen=True, slots=True)

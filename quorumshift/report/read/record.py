@@ -124,7 +124,8 @@ def read_failure(execution: Execution, state: str, data: ExecutionData) -> Failu
     if not cause and execution.status in _STATUS_DESCRIPTIONS:
         cause = f"the execution {_STATUS_DESCRIPTIONS[execution.status]}"
     if state == SKIPPED:
-        cause = str(data.data.get("skipped") or "another deployment was in progress")
+        reason = data.data.get("skipped") or get_mapping(data.data, "verification").get("skipped")
+        cause = str(reason or "another deployment was in progress")
     command = suggest_first_command(execution.error, execution.name, data)
     return Failure(execution.error, cause, command=command)
 

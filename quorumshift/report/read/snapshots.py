@@ -5,6 +5,7 @@ This reads the S3 bucket directly, so that it works even while the Lambda functi
 
 import contextlib
 from collections.abc import Sequence
+from dataclasses import replace
 from itertools import takewhile
 
 from quorumshift import registry
@@ -23,6 +24,7 @@ from quorumshift.domain.snapshots.retention import (
     SavedSnapshot,
     compute_snapshot_age,
     find_last_before_losses,
+    format_saved_at,
     parse_series,
 )
 from quorumshift.guard.model.journals import Journal
@@ -87,6 +89,22 @@ def _read_bucket(service: LiveService) -> tuple[Sequence[SavedSnapshot] | None, 
     return saved, f"{PREFIX}DAILY_SNAPSHOT_DAYS" in variables
 
 
+def fetch_last_test_restore(service: LiveService) -> str | None:
+    """Return when a backup last passed a test restore, or an empty string if none has. Return
+    ``None`` if the service has no such test, or after an error, which this prints."""
+    if not service.configuration.tests_restores:
+        return None
+    try:
+        name = _read_function_variables(service)[_BUCKET_VARIABLE]
+        with readable_errors(service.names):
+            bucket = SnapshotBucket(service.client("s3", _READ_TIMEOUT_SECONDS), name)
+            at = bucket.find_last_test_restore()
+    except QuorumshiftError as error:
+        service.warn(f"Could not read when a backup was last tested: {error}")
+        return None
+    return format_saved_at(at) if at else ""
+
+
 def read_snapshot_status(service: LiveService) -> SnapshotStatus | None:
     """Summarise the snapshots for ``status``, or return ``None`` if they're off or unreadable."""
     snapshots, is_daily = _read_bucket(service)
@@ -95,8 +113,16 @@ def read_snapshot_status(service: LiveService) -> SnapshotStatus | None:
     now = service.wiring.clock.now()
     newest = next(iter(list_default_candidates(snapshots)), None)
     age = max(0, round(compute_snapshot_age(newest, now))) if newest else None
+    status = SnapshotStatus(
+        daily=False,
+        newest=newest,
+        age_seconds=age,
+        failure="",
+        kept=(),
+        last_test_restore=fetch_last_test_restore(service),
+    )
     if not is_daily:
-        return SnapshotStatus(daily=False, newest=newest, age_seconds=age, failure="", kept=())
+        return status
     failure = ""
     # If the cause of a failure can't be read, the snapshot's age is enough.
     with contextlib.suppress(QuorumshiftError), readable_errors(service.names):
@@ -106,11 +132,10 @@ def read_snapshot_status(service: LiveService) -> SnapshotStatus | None:
             failure = why_missing(last_backup, now)
     raft = service.configuration.raft
     is_once_a_day = registry.server_kind(raft.dialect).snapshots_leave_files and not raft.launcher
-    return SnapshotStatus(
+    return replace(
+        status,
         interval_seconds=compute_interval(newest.size if newest else 0, is_daily=is_once_a_day),
         daily=True,
-        newest=newest,
-        age_seconds=age,
         failure=failure,
         kept=tuple(find_last_before_losses(snapshots)),
     )

@@ -50,6 +50,13 @@ def format_all_snapshots(snapshots: Sequence[ListedSnapshot], command: str) -> s
     return "\n".join(("\n\n".join(sections), *_advise_restoring(command)))
 
 
+def describe_last_test_restore(at: str) -> str:
+    """Say when a backup last passed a test restore. ``at`` is empty if none has."""
+    if at:
+        return f"A backup was last restored successfully in a test at {at}."
+    return "No backup has passed a test restore yet, which each deployment runs."
+
+
 def _format_entries(snapshots: Sequence[ListedSnapshot]) -> Iterator[str]:
     for listed, start in zip(snapshots, _format_times_and_sizes(snapshots), strict=True):
         occasion = _OCCASIONS[listed.occasion].format(get_snapshot_name(listed.snapshot))

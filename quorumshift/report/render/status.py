@@ -24,6 +24,7 @@ from quorumshift.report.model.status import (
 from quorumshift.report.render.nodes import describe_unusual_locks, format_node_table
 from quorumshift.report.render.record import format_elapsed
 from quorumshift.report.render.rows import format_labelled_rows
+from quorumshift.report.render.snapshots import describe_last_test_restore
 from quorumshift.report.wrapping import DEFAULT_WIDTH, wrap_with_prefix
 
 _VERDICT_HEADINGS = {
@@ -255,6 +256,8 @@ def _format_snapshot_status(status: SnapshotStatus) -> str:
     every = f"every {_format_age(status.interval_seconds)} if the data changes"
     when = every if status.daily else "only before deployments"
     text = f"{age} (saved {when})."
+    if status.last_test_restore is not None:
+        text += f" {describe_last_test_restore(status.last_test_restore)}"
     if status.failure:
         text += f" The scheduled snapshot FAILED: {status.failure.rstrip('. ')}."
     if status.kept:

@@ -420,6 +420,7 @@ def read_status(address: str, body: Mapping[str, Any]) -> HttpStatus:
         alarms=_alarms(body),
         learns=learns,
         cluster="" if cluster == NOT_TOLD else cluster,
+        lacks_checksum="checksum" not in body,
     )
     confirmed = body.get("confirmed")
     if confirmed is not None and not isinstance(confirmed, bool):
