@@ -78,6 +78,25 @@ def test_for_a_new_version_both_ignore_keys_only_ignore_alarms_that_already_fire
     assert request.is_explicit_rollback is False
 
 
+@pytest.mark.parametrize("allows_degraded", [False, True])
+def test_urgency_and_the_data_loss_override_fit_beside_every_other_option(allows_degraded):
+    metadata = build_metadata(
+        "execution",
+        "app:9999",
+        "app:9998",
+        irreversible=True,
+        approve=APPROVALS,
+        allows_degraded=allows_degraded,
+        is_urgent=True,
+        accepts_data_loss=True,
+        previous_digest=f"sha256:{'a' * 64}",
+        ignored_alarms=[str(number) * 255 for number in range(10)],
+    )
+    text = append_metadata("x" * 200, metadata)
+    assert len(text) <= MAX_CODEDEPLOY_DESCRIPTION_LENGTH
+    assert parse_metadata(text) == metadata
+
+
 @pytest.mark.parametrize("starts_empty", [False, True])
 def test_the_longest_metadata_fits_into_a_codedeploy_description(starts_empty):
     """quorumshift appends its metadata to the user's description of the deployment."""

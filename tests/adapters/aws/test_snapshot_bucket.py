@@ -8,6 +8,7 @@ from boto3.s3.transfer import TransferConfig
 
 from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
 from quorumshift.domain.snapshots.occasions import list_default_candidates
+from quorumshift.domain.snapshots.restore_test import SnapshotHeader
 
 OWN, STRAY = "2027-01-15/release-7.db", "2027-01-15/release-8.db"
 IN_PARTS = TransferConfig(multipart_threshold=1, use_threads=False)
@@ -38,3 +39,24 @@ def test_a_copy_with_a_key_like_ours_is_never_the_default(world, way):
     snapshots = bucket.newest_first()
     assert len(snapshots) == 2
     assert [snapshot.location for snapshot in list_default_candidates(snapshots)] == [own]
+
+
+def test_a_snapshots_checksums_are_stored_beside_its_unchanged_bytes(world):
+    s3 = world.client("s3")
+    s3.create_bucket(Bucket="snapshots-checksums")
+    bucket = SnapshotBucket(s3, "snapshots-checksums")
+    checksums = {"": "9f3a", "zwölf": "11c0"}
+    location, size = bucket.save(OWN, [SnapshotHeader.of(checksums), b"data"])
+    header, *pieces = bucket.read(location)
+    assert (header.checksums, pieces, size) == (checksums, [b"data"], 4)
+
+
+def test_the_record_of_a_test_restore_is_not_a_snapshot(world):
+    s3 = world.client("s3")
+    s3.create_bucket(Bucket="snapshots-tested")
+    bucket = SnapshotBucket(s3, "snapshots-tested")
+    location, _ = bucket.save(OWN, [b"data"])
+    assert bucket.find_last_test_restore() is None
+    bucket.record_test_restore(location)
+    assert bucket.find_last_test_restore() is not None
+    assert [snapshot.location for snapshot in bucket.newest_first()] == [location]

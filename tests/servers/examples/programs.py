@@ -12,12 +12,12 @@ from quorumshift_rehearsal.samples import ROOT
 OPENRAFT = ROOT / "examples" / "http" / "openraft"
 HASHICORP = ROOT / "examples" / "http" / "hashicorp"
 GO_SERVICES = Path(__file__).with_name("go")
-_TOOLS = ROOT / ".tools"
+TOOLS = ROOT / ".tools"
 """Build output stays out of ``examples/``, because the wheel includes that whole folder."""
 
 
 def run_cargo(*arguments):
-    environment = {**os.environ, "CARGO_TARGET_DIR": str(_TOOLS / "cargo")}
+    environment = {**os.environ, "CARGO_TARGET_DIR": str(TOOLS / "cargo")}
     subprocess.run(["cargo", *arguments], cwd=OPENRAFT, env=environment, check=True)
 
 
@@ -29,14 +29,14 @@ def run_go(*arguments, folder=HASHICORP):
 @functools.cache
 def build_openraft():
     run_cargo("build", "--locked")
-    return str(_TOOLS / "cargo" / "debug" / "kv")
+    return str(TOOLS / "cargo" / "debug" / "kv")
 
 
 @functools.cache
 def build_hashicorp():
     if prebuilt := os.environ.get("QUORUMSHIFT_TEST_HASHICORP"):  # by `make hashicorps`
         return prebuilt
-    program = str(_TOOLS / "hashicorp-node")
+    program = str(TOOLS / "hashicorp-node")
     run_go("build", "-buildvcs=false", "-o", program)
     return program
 
@@ -44,7 +44,7 @@ def build_hashicorp():
 @functools.cache
 def build_go_service(name):
     """Build a service in ``GO_SERVICES`` with a copy of the Go example's package."""
-    program = str(_TOOLS / f"hashicorp-{name}")
+    program = str(TOOLS / f"hashicorp-{name}")
     with tempfile.TemporaryDirectory() as folder:
         shutil.copytree(GO_SERVICES / name, folder, dirs_exist_ok=True)
         shutil.copytree(HASHICORP / "quorumshift", Path(folder, "quorumshift"))

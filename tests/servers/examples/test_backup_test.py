@@ -1,0 +1,149 @@
+"""With the starter, a release gets no traffic until it has restored the latest backup.
+
+Each test runs this module as a program, because a process can hold only one simulated account.
+"""
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.docs.blocks import ROOT
+from tests.servers.examples import faulty_releases as releases
+from tests.servers.examples.test_from_a_repository import run_canary
+from tests.servers.examples.test_starter import ROLLED_BACK, OwnService, install
+from tests.service_lifecycle.terminal import Terminal
+
+BUILDERS = {
+    "hashicorp": releases.build_hashicorp_releases,
+    "openraft": releases.build_openraft_releases,
+    "no-checksums": releases.build_without_checksums,
+}
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize(
+    ("scenario", "program", "engine"),
+    [
+        ("refuse_lossy_releases", "hashicorp", "codedeploy"),
+        ("refuse_lossy_releases", "openraft", "ecs"),
+        ("repair_spoiled_backups", "openraft", "codedeploy"),
+        ("accept_the_loss", "hashicorp", "ecs"),
+        ("keep_uncompared_copies", "no-checksums", "codedeploy"),
+    ],
+)
+def test_the_test_restore(scenario, program, engine, tmp_path):
+    command = [sys.executable, "-m", __name__, scenario, program, engine, tmp_path]
+    subprocess.run(command, cwd=ROOT, check=True)
+
+
+def deploy(terminal, tag, exit_code=0, options=""):
+    return terminal.run(f"quorumshift deploy --image {tag} --yes {options}", exit_code)
+
+
+def assert_refused(terminal, tag, cause):
+    output = deploy(terminal, tag, ROLLED_BACK)
+    assert f"AfterInstall failed: {cause}" in output
+    assert "--accept-data-loss" in output
+    assert "AfterAllowTestTraffic passed" not in output
+    return output
+
+
+def refuse_lossy_releases(account, terminal, program):
+    service = install(account, terminal)
+    service.put("first")
+    assert "No backup has passed a test restore yet" in terminal.run("quorumshift status")
+    old_tasks = account.list_tasks().keys()
+    with service.writing():
+        assert_refused(terminal, releases.LOSSY_WRITER, "the new version would spoil every later")
+        assert_refused(terminal, releases.LOSSY_READER, "the new version misreads s3://")
+        if program == "hashicorp":
+            assert_refused(terminal, releases.NEW_FORMAT, "the new version shares no checksum")
+        assert old_tasks <= account.list_tasks().keys()
+        assert "No backup has passed a test restore yet" in terminal.run("quorumshift snapshot")
+        assert "each time with the original's checksum" in deploy(terminal, releases.HEALTHY)
+    assert service.get("first") == "paid"
+    for command in ("status", "snapshot"):
+        assert "was last restored successfully" in terminal.run(f"quorumshift {command}")
+
+
+def spoil_backups(account, terminal):
+    """Write a key that the running release leaves out of its snapshots."""
+    service = install(account, terminal)
+    service.put("first")
+    service.put("rare")
+    output = assert_refused(terminal, releases.HEALTHY, "the running version spoils its backups")
+    assert "the-running-version-spoils-its-backups" in output
+    assert service.get("rare") == "paid"
+    return service
+
+
+def repair_spoiled_backups(account, terminal, _):
+    service = spoil_backups(account, terminal)
+    assert run_canary(account) == "RolledBack"
+    with service.writing():
+        assert "each time with the original's checksum" in deploy(terminal, releases.REPAIRING)
+    assert (service.get("first"), service.get("rare")) == ("paid", "paid")
+
+
+def accept_the_loss(account, terminal, _):
+    service = spoil_backups(account, terminal)
+    with service.writing():
+        output = deploy(terminal, releases.HEALTHY, options="--accept-data-loss")
+    assert "not test-restored, because of --accept-data-loss" in output
+    assert (service.get("first"), service.get("rare")) == ("paid", None)
+    assert "Data matches on 3 members" in terminal.run("quorumshift verify")
+
+
+def keep_uncompared_copies(account, terminal, _):
+    """Follow the advice of the failed installation, which gives the file of an existing server."""
+    output = terminal.run("quorumshift install --yes", 1)
+    assert "does not implement POST /raft/checksum" in output
+    assert "remove raft.checksums" in output
+    service = OwnService(account)
+    terminal.edit_configuration({"raft.checksums": False})
+    terminal.run("quorumshift install --yes")
+    service.put("first")
+
+    tasks = account.list_tasks().keys()
+    assert run_canary(account) == "Skipped"
+    assert account.list_tasks().keys() == tasks
+    assert "the server has no checksums" in terminal.run("quorumshift history")
+    assert "canary and zone rebalancing won't run" in terminal.run("quorumshift status")
+
+    output = deploy(terminal, "v2")
+    assert "not test-restored, because" in output
+    assert "does not implement POST /raft/test-restore" in output
+    assert service.get("first") == "paid"
+
+
+def main(scenario, program, engine, folder):
+    from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
+    from tests.service_lifecycle.service import SETTINGS
+
+    command = BUILDERS[program](folder / "program")
+    terminal = Terminal(folder)
+    terminal.install_quorumshift()
+    terminal.run("git init --quiet && git remote add origin git@github.com:acme/orders.git")
+    terminal.run("quorumshift init --server http --email a@example.com")
+    waits = ("deployment.", "raft.", "trial.", "alarms.")
+    settings = {key: value for key, value in SETTINGS.items() if key.startswith(waits)}
+    if engine == "ecs":
+        del settings["deployment.termination_wait_minutes"]
+        settings |= {"deployment.engine": "ecs", "deployment.config": "blue-green"}
+    terminal.edit_configuration(settings)
+    with EmptyAccount(terminal, command=(command,)) as account:
+        client = account.world.client
+        client("ecr").create_repository(repositoryName="orders", imageTagMutability="IMMUTABLE")
+        client("iam").create_open_id_connect_provider(
+            Url="https://token.actions.githubusercontent.com", ClientIDList=["sts.amazonaws.com"]
+        )
+        for version in range(1, 7):
+            account.push_image(f"v{version}")
+        globals()[scenario](account, terminal, program)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:4], Path(sys.argv[4]))
