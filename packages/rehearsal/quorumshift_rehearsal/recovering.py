@@ -1,5 +1,6 @@
 """Simulates an operator who recovers a cluster that has lost its quorum."""
 
+import time
 from collections.abc import Callable
 
 from awsstage.core.world import World
@@ -15,10 +16,10 @@ ones."""
 
 def recover(
     world: World, names: Names, expected: RecoveryDecision, say: Callable[[str], None]
-) -> None:
+) -> float:
     """Do what ``quorumshift recover`` does: request plans until the decision is ``expected``, back
-    up the data if possible, and confirm the plan. Raises ``NotSeen`` on a timeout, or if the
-    recovery fails."""
+    up the data if possible, and confirm the plan. Return the epoch time of the confirmation, at
+    which no cluster had a quorum. Raises ``NotSeen`` on a timeout, or if the recovery fails."""
     function = RecoverFunction(world.client("lambda"), names)
     response = function.plan()
 
@@ -36,6 +37,8 @@ def recover(
         )
     source = response.plan.snapshot.location if response.plan.snapshot else response.plan.address
     say(f"an operator recovers the cluster from {source}")
+    confirmed_at = time.time()
     response = function.recover(response.plan.confirmation_key)
     if not response.done:
         raise NotSeen(f"could not recover the cluster: {response.plan.reason}")
+    return confirmed_at

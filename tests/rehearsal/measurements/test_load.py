@@ -8,7 +8,6 @@ turn, and reads each value back.
 
 import asyncio
 import json
-import math
 import os
 import signal
 import threading
@@ -344,17 +343,21 @@ def test_a_redirect_does_not_acknowledge_an_own_write(
 def test_a_restore_excuses_only_the_writes_that_followed_the_snapshot(
     world: World, keeper: tuple[str, type[KeyValueHandler]]
 ) -> None:
-    """The restore also drops the first key, which was in the snapshot."""
+    """The restore also drops the first key, and one that the restored cluster acknowledged."""
     url, handler = keeper
     load = start_own_load(world, url)
     snapshot_at = time.time()
     in_snapshot = len(handler.store)
     until(lambda: len(handler.store) > in_snapshot + 10)
+    restored_at = time.time()
     keys = list(handler.store)
-    for key in (keys[0], keys[in_snapshot + 1], keys[in_snapshot + 2]):
+    until(lambda: len(handler.store) > len(keys) + 10)
+    dropped = [keys[0], *keys[in_snapshot + 1 :], list(handler.store)[-1]]
+    for key in dropped:
         del handler.store[key]
-    result = load.finish(snapshot_gap=(snapshot_at, math.inf))
-    assert (result.lost, result.restore.lost) == (3, 1)
+    result = load.finish(snapshot_gap=(snapshot_at, restored_at))
+    assert result.lost == len(dropped)
+    assert 2 <= result.restore.lost < 5  # a response may have been in flight at `restored_at`
     assert 10 < result.restore.before_snapshot <= in_snapshot
 
 

@@ -39,7 +39,7 @@ class Triggers:
 
     ``at``: when the event's latest step began, in epoch seconds. The results are timed from then.
     ``ending``: the addresses of the tasks that the event is expected to stop.
-    ``snapshot_gap``: when the restored snapshot began and when its restore ended, if there was one.
+    ``snapshot_gap``: when the restored snapshot began and when its restore began, if there was one.
     """
 
     def __init__(self, service: RunningService, read_state: Callable[[], ServiceState]) -> None:
@@ -207,8 +207,9 @@ class Triggers:
         )
         for task in self._expect_to_stop(list(self.observe().tasks)):
             self._ecs.kill(task)
-        recover(self._world, names, RecoveryDecision.RESTORE, self._announce_step)
-        self.snapshot_gap = (began.timestamp(), time.time())
+        # The restored cluster acknowledges writes before the recovery returns, and must keep them.
+        confirmed_at = recover(self._world, names, RecoveryDecision.RESTORE, self._announce_step)
+        self.snapshot_gap = (began.timestamp(), confirmed_at)
 
     def _voters_leader_first(self) -> list[Task]:
         """Return the voters' tasks, starting with the leader's. Raises ``NotSeen`` if no leader

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import NamedTuple
 
 _MAX_DISTINCT_MESSAGES = 10
 
@@ -58,19 +59,39 @@ class Overwrites:
 class Restore:
     """The writes that had to survive a restore from a snapshot.
 
-    ``before_snapshot``: writes that were acknowledged before the snapshot began.
-    ``lost``: how many of those, and of the writes after the restore, were missing at the end.
+    ``before_snapshot``: writes that were acknowledged before the snapshot was taken.
+    ``lost``: how many of those, and of the restored cluster's writes, were missing at the end.
     """
 
     before_snapshot: int
     lost: int
 
 
+class WriteTimes(NamedTuple):
+    """When a write was sent, and when it was acknowledged, in epoch seconds."""
+
+    sent: float
+    acknowledged: float
+
+
 def count_restored_writes(
-    acknowledged_at: Mapping[str, float], lost: set[str], snapshot_at: float, restored_at: float
+    writes: Mapping[str, WriteTimes],
+    lost: set[str],
+    snapshot_at: float,
+    restored_at: float,
+    *,
+    were_all_read: bool = True,
 ) -> Restore:
-    """Count the writes that had to survive. Any restore loses those that follow the snapshot."""
+    """Count the writes that had to survive. A restore may lose only those that the old cluster
+    acknowledged after the snapshot. ``restored_at`` is a time between the two clusters' writes.
+
+    The snapshot was requested at ``snapshot_at``, and taken somewhat later. If it has a write, it
+    must also have every write that was acknowledged before that one was sent.
+    """
+    for key, times in writes.items():
+        if were_all_read and key not in lost and times.acknowledged <= restored_at:
+            snapshot_at = max(snapshot_at, times.sent)
     return Restore(
-        before_snapshot=sum(at < snapshot_at for at in acknowledged_at.values()),
-        lost=sum(not snapshot_at <= acknowledged_at[key] <= restored_at for key in lost),
+        before_snapshot=sum(times.acknowledged < snapshot_at for times in writes.values()),
+        lost=sum(not snapshot_at <= writes[key].acknowledged <= restored_at for key in lost),
     )

@@ -79,7 +79,7 @@ class Load:
     def finish(self, *, quorum: bool = True, snapshot_gap: tuple[float, ...] = ()) -> LoadResult:
         """Stop the load, read every acknowledged write back, and return the counts.
 
-        After a restore, pass the epoch times at which the snapshot began and the restore ended as
+        After a restore, pass the epoch times at which the snapshot and the restore began as
         ``snapshot_gap``. The result then also counts the writes that had to survive.
 
         Raises ``ReporterFailed`` if the process died, or if writes are unreadable even though the

@@ -20,7 +20,7 @@ import aiohttp
 from yarl import URL
 
 from awsstage.core.limits import within_limit
-from quorumshift_rehearsal.counting.failures import Overwrites, count_restored_writes
+from quorumshift_rehearsal.counting.failures import Overwrites, WriteTimes, count_restored_writes
 from quorumshift_rehearsal.counting.protocols import (
     ETCD_JSON,
     GET,
@@ -128,7 +128,9 @@ async def _run(
             acknowledged=acknowledged, lost=len(lost), unreadable=unreadable
         )
         if snapshot_gap:
-            restore = count_restored_writes(generator.acknowledged_at, lost, *snapshot_gap)
+            restore = count_restored_writes(
+                generator.write_times, lost, *snapshot_gap, were_all_read=not unreadable
+            )
             result = replace(result, restore=restore)
         result = replace(result, overwrites=await overwrites if overwrites else None)
         reporter.cancel()
@@ -170,7 +172,7 @@ class Generator:
     ) -> None:
         self.tally = Tally(rate)
         self.acknowledged: list[str] = []
-        self.acknowledged_at: dict[str, float] = {}
+        self.write_times: dict[str, WriteTimes] = {}
         self._session = session
         self._url = url.rstrip("/")
         self._rate = rate
@@ -222,10 +224,11 @@ class Generator:
 
     async def _request(self, write: bool, key: str, due: float) -> None:
         """Send one request, and record its result."""
+        sent_at = time.time()
         version, error = await self._send(write, key)
         if write and error is None:
             self.acknowledged.append(key)
-            self.acknowledged_at[key] = time.time()
+            self.write_times[key] = WriteTimes(sent_at, time.time())
         self.tally.add(
             due=due, took=self.elapsed() - due, write=write, version=version, error=error
         )
