@@ -8,7 +8,7 @@ from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.identity import Identity
-from quorumshift.domain.snapshots.occasions import FINAL_FOLDER
+from quorumshift.domain.snapshots.occasions import FINAL_FOLDER, build_snapshot_key
 from quorumshift.domain.snapshots.retention import DAILY
 from quorumshift.usecases.scheduled_snapshots import BackupRecord, ScheduledSnapshots
 from tasks.wiring import answers_ping, wiring
@@ -21,7 +21,7 @@ CLEANUP_SECONDS = 30
 def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
     """Save a snapshot of the cluster's data, and return its location and size for ``$.saved``.
 
-    A retry overwrites the earlier attempt's snapshot. Raises ``SnapshotFailed`` and ``Transient``.
+    A retry saves another snapshot. Raises ``SnapshotFailed`` and ``Transient``.
     """
     app = wiring()
     seconds = context.get_remaining_time_in_millis() / 1000 - CLEANUP_SECONDS
@@ -31,8 +31,7 @@ def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
     state = DeployState.read(event)
     if state.starts_empty:  # there's nothing to save
         return {"location": "", "bytes": 0}
-    execution = state.execution
-    name = f"{execution.start_time[:10]}/{execution.name}.db"
+    name = build_snapshot_key(state.execution.name, app.clock.now())
     if event.get(FINAL_FOLDER):
         name = f"{FINAL_FOLDER}/{name}"
     location, size = app.snapshots.save(name, seconds, event.get("address", ""))

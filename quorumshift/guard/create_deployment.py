@@ -96,10 +96,10 @@ def save_snapshot(
         ):
             return {"location": ""}
     result = deployments.executor.execute(
-        snapshots.snapshot_action(data, until - deployments.clock.now())
+        snapshots.snapshot_action(data, deployments.clock.now(), until)
     )
     if result.error:
-        earlier = data.saved.location if data.saved else ""  # a failure overwrites nothing
+        earlier = data.saved.location if data.saved else ""  # that one still exists
         return {"location": earlier, "error": str(result.error), "at": result.at}
     location, size = result.value
     return {"location": location, "bytes": size, "at": result.at}

@@ -23,7 +23,7 @@ def test_a_saved_snapshot_is_listed_apart_from_the_scheduled_ones(tmp_path, shap
         data.write_for(HOUR // 2)
         (saved,) = cli.json(0, "snapshot --save")
         location = saved["snapshot"]["location"]
-        assert re.fullmatch(r"s3://snapshots/2[\d-]+/manual/\d{6}\.db", location)
+        assert re.fullmatch(r"s3://snapshots/2[\d-]+/manual/\d{8}T\d{6}Z\.db", location)
         data.write_for(HOUR // 2)
         assert len(cli.json(0, "snapshot")) == len(data.files) > 10
         scheduled, others = cli.run(0, "snapshot").split("Other snapshots")

@@ -10,6 +10,7 @@ execution.
 """
 
 import json
+import re
 from types import SimpleNamespace
 
 import pytest
@@ -381,8 +382,9 @@ def test_a_snapshot_comes_from_the_requested_voter_or_else_the_leader(
     """Its timeout is 870 of the function's 900 seconds, which leaves time to clean up."""
     result = world.call("SaveSnapshot", {"execution": EXECUTION, **fields}, lambda_timeout=900)
     data = f"{address} 870".encode()
-    # The key is made of `EXECUTION`'s start date and name.
-    assert result == {"location": "2026-11-22/one.db", "bytes": len(data)}
+    # The key has `EXECUTION`'s name, and the current time instead of its start time.
+    assert re.fullmatch(r"2027-01-15/one\.20270115T\d{6}Z\.db", result["location"])
+    assert result["bytes"] == len(data)
     assert saved_snapshots == {result["location"]: data}
 
 

@@ -2,7 +2,8 @@
 
 Keys start with the date, so that S3 expires them, except for those of scheduled and final
 snapshots. An execution's name can't contain a slash, so no deployment's snapshot is ever in one of
-the subfolders below.
+the subfolders below. The file's name has the time at which the snapshot was taken, because a copy
+doesn't keep the time of the upload. Up to 0.12.0, only a scheduled snapshot's name had all of it.
 """
 
 import re
@@ -27,6 +28,8 @@ FINAL_FOLDER = "final"
 """The folder of the final snapshots, and the key of the event that asks for one."""
 RESTORES_JOURNAL = "restores"
 COMPLETED_RESTORES_JOURNAL = "restored"
+TIMESTAMP = "[0-9]{8}T[0-9]{6}Z"
+"""A pattern for the result of ``format_snapshot_timestamp``."""
 _MAX_RECENT, _MAX_RECENT_SCHEDULED = 10, 3
 
 
@@ -92,8 +95,8 @@ class ListedSnapshot:
 
 
 def build_snapshot_name(occasion: Occasion, time: str, address: str = "") -> str:
-    """Name the snapshot that a command saves at ``HHMMSS``, within the day's folder. ``address`` is
-    that of the voter whose data a recovery saves."""
+    """Name the snapshot that a command requests at ``HHMMSS``. ``address`` is that of the voter
+    whose data a recovery saves."""
     if occasion is Occasion.RECOVERY:
         return f"recover-{time}-{address}"
     if occasion is Occasion.FINAL:
@@ -102,10 +105,22 @@ def build_snapshot_name(occasion: Occasion, time: str, address: str = "") -> str
     return f"{folders[occasion]}/{time}"
 
 
+def build_snapshot_key(name: str, at: float) -> str:
+    """Return the key of a snapshot that is taken at these epoch seconds. ``name`` is an
+    execution's, or comes from :func:`build_snapshot_name`. In that case ``at`` replaces its time,
+    because the operator's clock may be wrong."""
+    timestamp = format_snapshot_timestamp(at)
+    file, is_requested = re.subn(r"^(.+/|final-|recover-)[0-9]{6}\b", rf"\g<1>{timestamp}", name)
+    return f"{_format_day(at)}/{file if is_requested else f'{name}.{timestamp}'}.db"
+
+
 def build_restored_snapshot_key(at: float) -> str:
     """Return the key of the snapshot that is saved after a restore, at these epoch seconds."""
-    time = datetime.fromtimestamp(at, UTC)
-    return f"{time:%Y-%m-%d}/{RESTORED_FOLDER}/{time:%H%M%S}.db"
+    return f"{_format_day(at)}/{RESTORED_FOLDER}/{format_snapshot_timestamp(at)}.db"
+
+
+def _format_day(at: float) -> str:
+    return f"{datetime.fromtimestamp(at, UTC):%Y-%m-%d}"
 
 
 def build_copy_location(bucket: str, day: str, source: str) -> str:
@@ -119,8 +134,8 @@ def _strip_bucket(location: str) -> str:
 
 
 def get_snapshot_name(snapshot: SavedSnapshot) -> str:
-    """Return the file's name without its extension. A deployment's is named after its execution."""
-    return snapshot.location.rpartition("/")[2].removesuffix(".db")
+    """Return the file's name without its extension. For a deployment, return its execution's."""
+    return re.sub(rf"(\.{TIMESTAMP})?\.db$", "", snapshot.location.rpartition("/")[2])
 
 
 def find_occasion(snapshot: SavedSnapshot) -> Occasion:
@@ -133,7 +148,7 @@ def find_occasion(snapshot: SavedSnapshot) -> Occasion:
         if folder in folders:
             return occasion
     for occasion in (Occasion.RECOVERY, Occasion.FINAL):
-        if re.fullmatch(build_snapshot_name(occasion, "[0-9]{6}", ".+"), name):
+        if re.fullmatch(build_snapshot_name(occasion, f"([0-9]{{6}}|{TIMESTAMP})", ".+"), name):
             return occasion
     return Occasion.DEPLOYMENT
 
@@ -179,7 +194,9 @@ def follows_restore(snapshot: SavedSnapshot, choice: RestoreChoice) -> bool:
     key = _strip_bucket(snapshot.location)
     occasion = find_occasion(snapshot)
     if occasion is Occasion.RESTORED:
-        return key >= build_restored_snapshot_key(choice.at)
+        # An older key has only HHMMSS, so take the date from the folder.
+        time = get_snapshot_name(snapshot).removesuffix("Z")[-6:]
+        return f"{key[:10].replace('-', '')}T{time}Z" >= format_snapshot_timestamp(choice.at)
     if occasion is Occasion.DAILY:
         return get_snapshot_name(snapshot) > format_snapshot_timestamp(choice.at)
     return parse_saved_at(snapshot) > choice.at

@@ -3,19 +3,26 @@
 An operator may put any file there, under any key. Its upload time says nothing about the age of
 its data, and it may come from another cluster. So a file counts as a copy unless both its key and
 the way that it was uploaded are ours.
+
+The S3 console copies a large file in the way that we upload one, and also renames and re-encrypts
+by copying. Such a copy may pass for ours, so a snapshot is dated by the time in its key.
 """
 
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime, timedelta
 
-from quorumshift.domain.snapshots.occasions import FINAL_FOLDER
+from quorumshift.domain.snapshots.occasions import FINAL_FOLDER, TIMESTAMP
 from quorumshift.domain.snapshots.retention import DAILY, SavedSnapshot, format_saved_at
 
-_TIMESTAMP = "[0-9]{8}T[0-9]{6}Z"
-_SCHEDULED_KEY = re.compile(rf"{DAILY}/{_TIMESTAMP}/({_TIMESTAMP})\.db")
-_DATED_KEY = re.compile(rf"({FINAL_FOLDER}/)?[0-9]{{4}}-[0-9]{{2}}-[0-9]{{2}}/.+\.db")
+_DAY_FOLDER = rf"(?:{FINAL_FOLDER}/)?(?P<day>[0-9]{{4}}-[0-9]{{2}}-[0-9]{{2}})/"
+_SCHEDULED_KEY = re.compile(rf"{DAILY}/{TIMESTAMP}/(?P<time>{TIMESTAMP})\.db")
+_TIMED_KEY = re.compile(rf"{_DAY_FOLDER}(.+[/.]|final-)?(?P<time>{TIMESTAMP})\.db")
+_RECOVERY_KEY = re.compile(rf"{_DAY_FOLDER}recover-(?P<time>{TIMESTAMP})-.+\.db")
+_OLD_KEY = re.compile(rf"{_DAY_FOLDER}.+\.db")
+_OLD_KEY_UPLOAD_PERIOD = timedelta(days=2)
+"""A key without the time counts as ours if it was uploaded on its date, or on the day after."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +40,7 @@ def identify_snapshots(bucket: str, files: Iterable[StoredFile]) -> list[SavedSn
     """Return the files as snapshots, newest first. A copy has the time of its upload."""
     # The S3 console creates an empty object for each new folder.
     dated = [(_find_time_taken(file), file) for file in files if not file.key.endswith("/")]
-    dated.sort(key=lambda entry: entry[0] or entry[1].uploaded_at)
+    dated.sort(key=lambda entry: (entry[0] or entry[1].uploaded_at, entry[1].uploaded_at))
     return [
         SavedSnapshot(
             location=f"s3://{bucket}/{file.key}",
@@ -49,9 +56,13 @@ def _find_time_taken(file: StoredFile) -> datetime | None:
     """Return when this service took the snapshot, or ``None`` if it didn't."""
     if file.is_foreign_upload:
         return None
-    if scheduled := _SCHEDULED_KEY.fullmatch(file.key):
-        try:
-            return datetime.fromisoformat(scheduled[1])
-        except ValueError:
-            return None
-    return file.uploaded_at if _DATED_KEY.fullmatch(file.key) else None
+    try:
+        for pattern in (_SCHEDULED_KEY, _TIMED_KEY, _RECOVERY_KEY):
+            if timed := pattern.fullmatch(file.key):
+                return datetime.fromisoformat(timed["time"])
+        if old := _OLD_KEY.fullmatch(file.key):
+            day = datetime.fromisoformat(old["day"]).replace(tzinfo=UTC)
+            return file.uploaded_at if file.uploaded_at - day < _OLD_KEY_UPLOAD_PERIOD else None
+    except ValueError:  # there's no such date
+        pass
+    return None

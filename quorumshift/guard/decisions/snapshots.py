@@ -12,6 +12,7 @@ from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.execution_state import DeployState, SavedSnapshot
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Rule
+from quorumshift.domain.snapshots.occasions import build_snapshot_key
 from quorumshift.guard.decisions.change.continuation import find_earlier_part
 from quorumshift.guard.decisions.requests import FOLLOW, awaits_fix, is_repair_by_request
 from quorumshift.guard.model.actions import SaveSnapshot
@@ -53,13 +54,12 @@ def keeps_earlier_snapshot(
     )
 
 
-def snapshot_action(data: DeployState, seconds: float) -> SaveSnapshot:
-    """Return the action that saves the execution's snapshot. A second one overwrites the first."""
+def snapshot_action(data: DeployState, now: float, until: float) -> SaveSnapshot:
+    """Return the action that saves a snapshot for the execution by ``until`` (epoch seconds)."""
     is_unhealthy = data.verification and data.verification.decision != Decision.PROCEED
     return SaveSnapshot(
-        # The folder is the start date, YYYY-MM-DD.
-        f"{data.execution.start_time[:10]}/{data.execution.name}.db",
-        seconds,
+        build_snapshot_key(data.execution.name, now),
+        until - now,
         why="No node has been replaced yet.",
         # A deployment that has begun, or may be a fix, waits instead of being rejected.
         may_fail=bool(data.deployment.id or data.data.get(FOLLOW) or is_unhealthy),
@@ -77,7 +77,7 @@ def is_due(poll: PollState, last: SavedSnapshot | None) -> bool:
 
 def is_outdated(snapshot: SavedSnapshot, poll: PollState) -> bool:
     """Whether the deployment has waited since this snapshot, and needs another. If a node has
-    been replaced meanwhile, another would overwrite the only copy from before the new version."""
+    been replaced meanwhile, another would be mistaken for the data from before the new version."""
     # When such a wait begins, the snapshot's time is stored as ``outdated_snapshot``.
     return snapshot.at == poll.history.outdated_snapshot and not has_begun(poll)
 

@@ -10,7 +10,8 @@ from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
 from quorumshift.domain.snapshots.occasions import list_default_candidates
 from quorumshift.domain.snapshots.restore_test import SnapshotHeader
 
-OWN, STRAY = "2027-01-15/release-7.db", "2027-01-15/release-8.db"
+OWN = "2027-01-15/release-7.20270115T080000Z.db"
+STRAY = "2027-01-15/release-8.20270115T090000Z.db"
 IN_PARTS = TransferConfig(multipart_threshold=1, use_threads=False)
 """The AWS CLI transfers a file of more than 8 MiB like this, with the same library."""
 

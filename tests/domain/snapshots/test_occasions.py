@@ -51,6 +51,8 @@ def test_the_default_snapshot_is_never_from_before_a_restore(snapshots, default)
         pytest.param("daily/b/20270115T080031Z", True, id="scheduled just after"),
         pytest.param("2027-01-15/after-restore/080020", False, id="an earlier restore's"),
         pytest.param("2027-01-15/after-restore/080040", True, id="this restore's"),
+        pytest.param("2027-01-15/after-restore/20270115T080020Z", False, id="earlier, new key"),
+        pytest.param("2027-01-15/after-restore/20270115T080040Z", True, id="this one's, new key"),
         pytest.param("2027-01-15/release-8", False, id="in the same minute"),
         pytest.param("2027-01-15/release-7", True, id="the chosen one"),
     ],

@@ -6,7 +6,10 @@ import pytest
 
 from quorumshift.domain.snapshots.occasions import (
     Occasion,
+    build_snapshot_key,
+    build_snapshot_name,
     find_occasion,
+    get_snapshot_name,
     list_default_candidates,
     list_recent_snapshots,
 )
@@ -31,6 +34,9 @@ def upload_later(key, *, is_foreign, size=100):
         pytest.param("daily/keep/20270102T000000Z.db", False, id="beside the series"),
         pytest.param(f"{SERIES}/good.db", False, id="within the series"),
         pytest.param(f"{SERIES}/20271399T000000Z.db", False, id="no such date"),
+        pytest.param("2027-13-99/release-7.db", False, id="no such day"),
+        pytest.param("final/2026-11-02/final-083000.db", False, id="re-encrypted in the console"),
+        pytest.param("2027-01-13/release-7.db", False, id="over a day after its date"),
         pytest.param("2027-01-15/notes.txt", False, id="not a snapshot"),
         pytest.param("2027-01-15/release-7.db", True, id="named like a deployment's"),
         pytest.param("2027-01-15/before-restore/125900.db", True, id="named like a safety one"),
@@ -50,7 +56,9 @@ def test_a_stray_file_is_listed_but_affects_neither_the_default_nor_retention(ke
 @pytest.mark.parametrize(
     ("key", "occasion"),
     [
-        ("2027-01-12/release-7.db", Occasion.DEPLOYMENT),  # saved again after a long approval
+        ("2027-01-14/release-7.db", Occasion.DEPLOYMENT),  # its execution began the day before
+        ("2027-01-15/20270115T090000Z-alice.db", Occasion.DEPLOYMENT),  # the default name
+        ("2027-01-15/deploy-20270115T090000Z.db", Occasion.DEPLOYMENT),
         ("2027-01-15/recover-130000-10.0.0.1.db", Occasion.RECOVERY),
         ("2027-01-15/final-130000.db", Occasion.FINAL),  # as 0.10.0 named it
         ("final/2027-01-15/final-130000.db", Occasion.FINAL),
@@ -64,6 +72,33 @@ def test_a_stray_file_is_listed_but_affects_neither_the_default_nor_retention(ke
 def test_every_key_that_a_release_has_saved_is_recognised(key, occasion):
     newest, _ = identify_snapshots("kept", [LATEST, upload_later(key, is_foreign=False)])
     assert (find_occasion(newest), newest.saved_at) == (occasion, "2027-01-15 13:00 UTC")
+
+
+@pytest.mark.parametrize(
+    ("occasion", "file"),
+    [
+        (Occasion.DEPLOYMENT, "v1.2-123456.20270115T110000Z.db"),
+        (Occasion.RECOVERY, "recover-20270115T110000Z-10.0.0.1.db"),
+        (Occasion.FINAL, "final-20270115T110000Z.db"),
+        (Occasion.INSTALL, "install/20270115T110000Z.db"),
+        (Occasion.MANUAL, "manual/20270115T110000Z.db"),
+        (Occasion.SAFETY, "before-restore/20270115T110000Z.db"),
+        (Occasion.RESTORED, "after-restore/20270115T110000Z.db"),
+    ],
+)
+def test_a_console_copy_has_the_time_of_the_original_and_does_not_become_the_latest(occasion, file):
+    """The operator's clock, which says 23:59:59, doesn't count either."""
+    is_deployment = occasion is Occasion.DEPLOYMENT
+    name = "v1.2-123456" if is_deployment else build_snapshot_name(occasion, "235959", "10.0.0.1")
+    key = build_snapshot_key(name, (NOON - timedelta(hours=1)).timestamp())
+    assert key == f"2027-01-15/{file}"
+    for copied_to in (key, f"final/{key}", f"2027-01-16/{file}"):
+        latest, copy = identify_snapshots(
+            "kept", [LATEST, upload_later(copied_to, is_foreign=False)]
+        )
+        assert latest.location.endswith(LATEST.key)
+        assert (find_occasion(copy), copy.saved_at) == (occasion, "2027-01-15 11:00 UTC")
+        assert not is_deployment or get_snapshot_name(copy) == name
 
 
 def test_a_scheduled_snapshot_is_dated_by_when_it_was_taken():

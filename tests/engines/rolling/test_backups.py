@@ -193,7 +193,8 @@ def test_after_a_rollback_recover_offers_the_snapshot_from_before_the_bad_versio
         cli.run(0, "rollback --yes")
         before, _ = (name for name in data.files if not name.startswith("daily/"))
         location = f"s3://snapshots/{before}"
-        assert f"before deployment {Path(before).stem} {location}" in cli.run(0, "recover")
+        execution = Path(before).name.partition(".")[0]
+        assert f"before deployment {execution} {location}" in cli.run(0, "recover")
         assert f"aws s3 cp {location}" in cli.run(0, f"recover --snapshot {location}")
 
 

@@ -47,7 +47,7 @@ def test_failed_second_snapshot_returns_its_error_and_keeps_the_first_location()
     data = build_execution_data(
         deployment={"id": "r-1"}, saved={"location": "s3://first", "at": 880.0}
     )
-    assert snapshots.snapshot_action(data, 60).may_fail
+    assert snapshots.snapshot_action(data, 0, 60).may_fail
     failing = SimpleNamespace(
         clock=SimpleNamespace(now=lambda: 1000.0),
         executor=SimpleNamespace(execute=lambda _: Result(1001.0, error=SnapshotFailed("full"))),
@@ -146,10 +146,10 @@ def test_a_snapshot_is_tried_again_only_while_the_nodes_wait_for_it(rule, last, 
     },
 )
 def test_a_failed_snapshot_refuses_only_a_request_to_a_healthy_cluster(keys, may_fail):
-    """The key has the sample execution's start date and its name, ``mine``."""
+    """The key has the current time and the sample execution's name, ``mine``."""
     why = "No node has been replaced yet."
-    expected = SaveSnapshot("1970-01-01/mine.db", 60, why=why, may_fail=may_fail)
-    assert snapshots.snapshot_action(build_execution_data(**keys), 60) == expected
+    expected = SaveSnapshot("1970-01-02/mine.19700102T010000Z.db", 60, why=why, may_fail=may_fail)
+    assert snapshots.snapshot_action(build_execution_data(**keys), 90_000, 90_060) == expected
 
 
 @parametrize_by_id(

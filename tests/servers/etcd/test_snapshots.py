@@ -169,13 +169,15 @@ def test_lambda_function_saves_a_snapshot_from_the_leader_or_a_given_voter(
     ecs: Any = SimpleNamespace(roster=lambda deployment: Roster(tasks, 1))
     observer = Observer(ecs, etcd.control, SystemClock(), POLICY)
     snapshots = SnapshotSaver(observer, SOURCE, SnapshotBucket(s3, BUCKET), POLICY)
-    monkeypatch.setattr(save_snapshot, "wiring", lambda: SimpleNamespace(snapshots=snapshots))
+    app = SimpleNamespace(snapshots=snapshots, clock=SimpleNamespace(now=lambda: 0.0))
+    monkeypatch.setattr(save_snapshot, "wiring", lambda: app)
     event = {"execution": {"name": "release-42", "startTime": "2026-12-21T04:00:00.000Z"}}
     context = SimpleNamespace(get_remaining_time_in_millis=lambda: 90_000)
     saved = save_snapshot.handler(event, context)
-    assert saved["location"] == f"s3://{BUCKET}/2026-12-21/release-42.db"
-    assert list_object_keys(s3) == ["2026-12-21/release-42.db"]
-    s3.delete_object(Bucket=BUCKET, Key="2026-12-21/release-42.db")
+    key = "1970-01-01/release-42.19700101T000000Z.db"
+    assert saved["location"] == f"s3://{BUCKET}/{key}"
+    assert list_object_keys(s3) == [key]
+    s3.delete_object(Bucket=BUCKET, Key=key)
     assert save_snapshot.handler({**event, "address": address}, context) == saved
     with pytest.raises(Transient, match=r"10\.9\.9\.9 is not a voter in the Raft cluster"):
         save_snapshot.handler({**event, "address": "10.9.9.9"}, context)
