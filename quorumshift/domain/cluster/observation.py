@@ -121,6 +121,8 @@ class MemberStatus:
     """The server's major, minor and patch version, if it reports them."""
     lacks_checksum: bool = False
     """Whether it's a team's own server that can't compute a checksum of its data."""
+    last_term: int | None = None
+    """The term of the last entry in its log, or ``None`` if the server doesn't report it."""
 
 
 @dataclass(frozen=True, slots=True)

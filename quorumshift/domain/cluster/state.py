@@ -5,7 +5,7 @@ by itself if enough unreachable voters still have a task. A voter whose task has
 come back, because its disk is deleted with the task.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -72,7 +72,7 @@ def find_lost_quorum(cluster: ClusterObservation) -> LostQuorum | None:
     silent_voters = [node for node in voters if not node.report]
     return LostQuorum(
         quorum=quorum(len(voters)),
-        answering=tuple(sorted(answering, key=_rank_by_log)),
+        answering=tuple(_sort_by_log(answering)),
         unreachable=tuple(node for node in silent_voters if node.task or node.stopping),
         gone=tuple(node for node in silent_voters if not node.task and not node.stopping),
     )
@@ -80,14 +80,29 @@ def find_lost_quorum(cluster: ClusterObservation) -> LostQuorum | None:
 
 def format_log_position(node: Node) -> str:
     """Format the term and last log index that a node reports."""
-    return f"term {node.report.term}, index {node.report.last_index:,}" if node.report else "?"
+    term, index = _get_log_position(node, [node])
+    return f"term {term}, index {index:,}" if node.report else "?"
 
 
-def _rank_by_log(node: Node) -> tuple[int, int, str]:
-    """Return a sort key that puts the most up-to-date log first. The term matters more than the
-    index (Raft dissertation, section 3.6.1)."""
-    report = node.report
-    return (-report.term, -report.last_index, node.address) if report else (0, 0, node.address)
+def _sort_by_log(nodes: Sequence[Node]) -> list[Node]:
+    """Return the nodes with the most up-to-date log first, and by address among equals."""
+    by_address = sorted(nodes, key=lambda node: node.address)
+    return sorted(by_address, key=lambda node: _get_log_position(node, nodes), reverse=True)
+
+
+def has_longer_log(node: Node, other: Node) -> bool:
+    """Whether ``node``'s log is more up to date than ``other``'s."""
+    return _get_log_position(node, [other]) > _get_log_position(other, [node])
+
+
+def _get_log_position(node: Node, rivals: Sequence[Node]) -> tuple[int, int]:
+    """Return the last entry's term and index, which is how Raft ranks logs (Raft dissertation,
+    section 3.6.1). The current term has to stand in unless the rivals report their last one too."""
+    if not (report := node.report):
+        return 0, 0
+    if report.last_term is None or any(r.report and r.report.last_term is None for r in rivals):
+        return report.term, report.last_index
+    return report.last_term, report.last_index
 
 
 @dataclass(frozen=True, slots=True)

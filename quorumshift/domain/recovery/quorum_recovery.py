@@ -13,7 +13,12 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
-from quorumshift.domain.cluster.state import LostQuorum, find_lost_quorum, format_log_position
+from quorumshift.domain.cluster.state import (
+    LostQuorum,
+    find_lost_quorum,
+    format_log_position,
+    has_longer_log,
+)
 from quorumshift.domain.cluster.unfinished_restore import UnfinishedRestore
 from quorumshift.domain.snapshots.occasions import (
     ListedSnapshot,
@@ -322,7 +327,7 @@ def _describe_restart_losses(
     ]
     rejoining = [node for node in lost.answering if node is not survivor]
     longest = lost.answering[0]
-    if _get_log_position(longest) > _get_log_position(survivor):
+    if has_longer_log(longest, survivor):
         costs.append(
             f"{longest.address} has a longer log, up to {format_log_position(longest)}, "
             "but AWS is stopping its task."
@@ -333,7 +338,7 @@ def _describe_restart_losses(
         "Its extra entries will "
         "also be lost."
         for node in learners
-        if _get_log_position(node) > _get_log_position(survivor)
+        if has_longer_log(node, survivor)
     ]
     rejoining += learners
     if rejoining:
@@ -341,11 +346,6 @@ def _describe_restart_losses(
         pronoun = "its" if len(rejoining) == 1 else "their"
         costs.append(f"{addresses} will discard {pronoun} data and rejoin.")
     return tuple(costs)
-
-
-def _get_log_position(node: Node) -> tuple[int, int]:
-    """Return the node's term and last index, which compare higher for a more up-to-date log."""
-    return (node.report.term, node.report.last_index) if node.report else (0, 0)
 
 
 def _explain_quorum_may_return(nodes: Sequence[Node]) -> str:

@@ -418,6 +418,7 @@ def read_status(address: str, body: Mapping[str, Any]) -> HttpStatus:
         voters=None if learns else voters_of(members),
         connections=_number(body, "connections") if "connections" in body else None,
         alarms=_alarms(body),
+        last_term=_number(body, "lastTerm") if "lastTerm" in body else None,
         learns=learns,
         cluster="" if cluster == NOT_TOLD else cluster,
         lacks_checksum="checksum" not in body,

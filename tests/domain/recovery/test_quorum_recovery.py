@@ -61,6 +61,32 @@ def test_voter_with_the_longest_log_is_restarted_as_a_single_node_cluster() -> N
     assert others == "b1 will discard its data and rejoin."
 
 
+def with_last_terms(**last_terms: int) -> ClusterObservation:
+    """Return ``LOST`` after a failed election, in which b1 and b5 both reached term 7."""
+    nodes = tuple(
+        replace(node, report=replace(node.report, last_term=last_terms.get(node.address)))
+        if node.report
+        else node
+        for node in LOST.nodes
+    )
+    return replace(LOST, nodes=nodes)
+
+
+def test_survivor_with_the_latest_entry_is_preferred_to_a_deposed_leaders_longer_log() -> None:
+    """b5 appended entries in term 5 that were never committed. b1 has those of term 6."""
+    found = plan_with_data(with_last_terms(b1=6, b5=5))
+    assert found.address == "b1"
+    lost, others = found.costs
+    assert "b1 has everything up to term 6, index 1,000" in lost
+    assert others == "b5 will discard its data and rejoin."
+
+
+def test_last_terms_count_only_if_every_survivor_reports_one() -> None:
+    """A current term is usually higher than a last entry's, so the two can't be compared."""
+    found = plan_with_data(with_last_terms(b5=6))
+    assert (found.address, len(found.costs)) == ("b5", 2)
+
+
 def test_a_stopping_voter_is_restarted_only_if_no_other_survives() -> None:
     nodes = tuple(replace(node, stopping=node.address == "b5") for node in LOST.nodes)
     found = plan_with_data(replace(LOST, nodes=nodes))
