@@ -1,12 +1,13 @@
-"""Does the work of the function that saves or restores a snapshot, in a process of its own.
+"""Does the work of the function that saves, tests or restores a snapshot, in a process of its own.
 
-python -m benchmarks.restore.function etcd|http save|restore S3_ENDPOINT SNAPSHOT ADDRESS...
+python -m benchmarks.restore.function etcd|http save|test|restore S3_ENDPOINT SNAPSHOT ADDRESS...
 
 It prints its wall time, CPU time and peak memory as JSON. It imports only what the functions do, so
 that the memory is theirs. A fixed list of addresses stands in for ECS.
 """
 
 import json
+import math
 import os
 import sys
 import time
@@ -19,16 +20,20 @@ from quorumshift.adapters.access import Access
 from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.adapters.control_port import RecoveryPort
-from quorumshift.domain.cluster.observation import Colour, Task
+from quorumshift.domain.cluster.matching import build_cluster_observation
+from quorumshift.domain.cluster.observation import Colour, MemberListSource, RaftView, Task
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.function_specs import MAX_LAMBDA_TIMEOUT_SECONDS
 from quorumshift.ports.raft import Fencing, SnapshotSource
 from quorumshift.ports.tasks import Roster
 from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
 from quorumshift.servers.etcd.config import ETCD_PORT
 from quorumshift.servers.etcd.control import EtcdRaft
+from quorumshift.servers.http.restore_test import HttpRestoreTester
 from quorumshift.servers.http.snapshots import HttpSnapshots
 from quorumshift.servers.http.standard import StandardRaft
+from quorumshift.usecases.backup_test import BackupTest
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.overwriter import Overwriter
 from quorumshift.usecases.restore_checks import RestoreChecks
@@ -66,8 +71,21 @@ def _connect(server: str) -> tuple[Fencing, SnapshotSource]:
     return raft, HttpSnapshots(raft, _EXAMPLE_PORT, Access())
 
 
+def _test_restore(bucket: SnapshotBucket, source: SnapshotSource, address: str) -> None:
+    green = Task(address, address, Colour.GREEN, ready=True)
+    view = RaftView((), MemberListSource.UNKNOWN, {})
+    cluster = build_cluster_observation(at=time.time(), tasks=[green], desired=1, view=view)
+    tester = HttpRestoreTester(source, _EXAMPLE_PORT, Access())
+    verdict = BackupTest(bucket, tester, SystemClock(), is_required=True).run(
+        Deployment("benchmark", DeploymentStatus.RUNNING), cluster, deadline=math.inf
+    )
+    if not verdict.is_proven:
+        sys.exit(verdict.reason)
+
+
 def main(server: str, action: str, endpoint: str, name: str, *addresses: str) -> None:
-    """Save the snapshot with this name, or restore it onto the cluster."""
+    """Save the snapshot with this name, test it on the one idle address, or restore it onto the
+    cluster."""
     began = time.monotonic()
     bucket, tasks = SnapshotBucket(connect_to_s3(endpoint), BUCKET), _Tasks(list(addresses))
     (raft, source), clock, policy = _connect(server), SystemClock(), Policy()
@@ -75,6 +93,8 @@ def main(server: str, action: str, endpoint: str, name: str, *addresses: str) ->
     if action == "save":
         saver = SnapshotSaver(observer, source, bucket, policy)
         saver.save(name, MAX_LAMBDA_TIMEOUT_SECONDS)
+    elif action == "test":
+        _test_restore(bucket, source, addresses[0])
     else:
         overwriter = Overwriter(
             observer=observer,

@@ -1,4 +1,5 @@
-"""Saves a snapshot of the Go example, and restores it over that cluster while a client writes."""
+"""Saves a snapshot of the Go example, tests it on an idle node, and restores it over the cluster
+while a client writes."""
 
 import contextlib
 import os
@@ -43,7 +44,12 @@ def _run_once(megabytes: int) -> dict[str, str]:
         aws.start()
         connect_to_s3(world.endpoint).create_bucket(Bucket=BUCKET)
         save = run_function("save", world.endpoint, addresses, "http")
+        test = run_function("test", world.endpoint, [cluster.spare(0)], "http")
         with record_writes(lambda: cluster.write("key", "value", addresses[-1])) as times:
             restore = run_function("restore", world.endpoint, addresses, "http")
     outage = max(later - earlier for earlier, later in pairwise(times))
-    return format_usage(save, restore) | {"Time without writes": f"{outage:.1f} s"}
+    return format_usage(save, restore) | {
+        "Time without writes": f"{outage:.1f} s",
+        "Test restore: duration": f"{test.seconds:.1f} s",
+        "Test restore: the function's peak memory": f"{test.peak_bytes / 1e6:.0f} MB",
+    }

@@ -292,8 +292,9 @@ class Schedule:
     """``[schedule]``: redeploys the current revision on a schedule, as a canary that shows whether
     deployments still work. With the guard, a scheduled deployment restarts every node. With
     blue/green, it shifts 10% of the traffic, and then the rest after five minutes. A scheduled
-    deployment runs no pre-deploy steps. It's skipped during a freeze or another deployment, and is
-    rejected if the image tag now points to a different image in ECR."""
+    deployment runs no pre-deploy steps. It's skipped during a freeze or another deployment, and for
+    your own server without checksums. It's rejected if the image tag now points to a different
+    image in ECR."""
 
     enabled: bool = key(False, effect=SAFE)
     """Turns on scheduled deployments."""

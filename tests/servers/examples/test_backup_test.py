@@ -15,6 +15,7 @@ from tests.servers.examples.test_from_a_repository import run_canary
 from tests.servers.examples.test_starter import ROLLED_BACK, OwnService, install
 from tests.service_lifecycle.terminal import Terminal
 
+TRAFFIC_MOVED = "green 100%"
 BUILDERS = {
     "hashicorp": releases.build_hashicorp_releases,
     "openraft": releases.build_openraft_releases,
@@ -47,7 +48,7 @@ def assert_refused(terminal, tag, cause):
     output = deploy(terminal, tag, ROLLED_BACK)
     assert f"AfterInstall failed: {cause}" in output
     assert "--accept-data-loss" in output
-    assert "AfterAllowTestTraffic passed" not in output
+    assert TRAFFIC_MOVED not in output
     return output
 
 
@@ -63,7 +64,9 @@ def refuse_lossy_releases(account, terminal, program):
             assert_refused(terminal, releases.NEW_FORMAT, "the new version shares no checksum")
         assert old_tasks <= account.list_tasks().keys()
         assert "No backup has passed a test restore yet" in terminal.run("quorumshift snapshot")
-        assert "each time with the original's checksum" in deploy(terminal, releases.HEALTHY)
+        output = deploy(terminal, releases.HEALTHY)
+    assert "each time with the original's checksum" in output
+    assert TRAFFIC_MOVED in output
     assert service.get("first") == "paid"
     for command in ("status", "snapshot"):
         assert "was last restored successfully" in terminal.run(f"quorumshift {command}")
