@@ -3,6 +3,7 @@ addresses."""
 
 import contextlib
 import http.client
+import json
 import os
 import signal
 import subprocess
@@ -21,10 +22,12 @@ from quorumshift_rehearsal.samples import ROOT
 from tests.servers.bench import find_agreed_leader, retry_while_transient, until
 from tests.servers.examples.programs import build_hashicorp, build_openraft
 from tests.servers.http.cluster import PORT, REQUEST_TIMEOUT, Answer, start_json_server
+from tests.servers.http.contract import validate_response
 
 KV_PORT = 8080
 BOOTSTRAP_PORT = 2381
 SIZE = 3
+TEST_RESTORE = "/raft/test-restore"
 
 
 class ExampleBench:
@@ -112,7 +115,7 @@ class ExampleBench:
         return self._processes[address].returncode
 
     def read_log(self, address: str) -> str:
-        return (self._directory / f"{address}.log").read_text()
+        return (self._directory / f"{address}.log").read_text(errors="replace")
 
     def running(self) -> list[str]:
         """The addresses where a node runs."""
@@ -172,11 +175,25 @@ class ExampleBench:
 
     def download_snapshot(self, address: str) -> tuple[bytes, int]:
         """Return a new snapshot of the node, and its applied index."""
+        snapshot, headers = self._download(address)
+        return snapshot, int(headers["Raft-Applied-Index"])
+
+    def back_up(self, address: str) -> tuple[bytes, Any]:
+        """Return a new snapshot of the node, and its checksums or ``None``."""
+        snapshot, headers = self._download(address)
+        checksums = headers.get("Raft-Checksums", "null")
+        assert checksums.isascii()
+        assert len(checksums) <= 1000
+        return snapshot, json.loads(checksums)
+
+    def try_restore(self, address: str, body: bytes | list[bytes]) -> tuple[int, dict[str, Any]]:
+        """Upload a snapshot to ``/raft/test-restore``, and return the status and the response."""
         with self.connect(address, PORT) as connection:
-            connection.request("GET", "/raft/snapshot")
+            connection.request("POST", TEST_RESTORE, body)
             response = connection.getresponse()
-            assert response.status == 200, response.read()
-            return response.read(), int(response.headers["Raft-Applied-Index"])
+            result = json.load(response)
+        validate_response("POST", TEST_RESTORE, response.status, result)
+        return response.status, result
 
     def restore(self, address: str, snapshot: bytes) -> int:
         """Upload a snapshot to ``/restore``, and return the HTTP status."""
@@ -253,6 +270,13 @@ class ExampleBench:
         self._spawner.close()
         self._exits.close()
         self._block.lock.close()
+
+    def _download(self, address: str) -> tuple[bytes, http.client.HTTPMessage]:
+        with self.connect(address, PORT) as connection:
+            connection.request("GET", "/raft/snapshot")
+            response = connection.getresponse()
+            assert response.status == 200, response.read()
+            return response.read(), response.headers
 
     def _call(
         self, address: str, method: str, path: str, port: int = PORT, **body: str

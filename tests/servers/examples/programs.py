@@ -42,13 +42,14 @@ def build_hashicorp():
 
 
 @functools.cache
-def build_go_service(name):
-    """Build a service in ``GO_SERVICES`` with a copy of the Go example's package."""
+def build_go_service(name, *, extends_example=False):
+    """Build a service in ``GO_SERVICES`` with a copy of the Go example's package, and optionally
+    of its store and API."""
     program = str(TOOLS / f"hashicorp-{name}")
     with tempfile.TemporaryDirectory() as folder:
         shutil.copytree(GO_SERVICES / name, folder, dirs_exist_ok=True)
         shutil.copytree(HASHICORP / "quorumshift", Path(folder, "quorumshift"))
-        for file in ("go.mod", "go.sum"):
+        for file in ("go.mod", "go.sum", *(("store.go", "api.go") if extends_example else ())):
             shutil.copy(HASHICORP / file, folder)
         run_go("build", "-buildvcs=false", "-o", program, folder=folder)
     return program

@@ -147,15 +147,6 @@ def test_restarting_alone_does_not_depend_on_the_snapshot_code(start: Start) -> 
     assert count(bench, survivor) == 2
 
 
-def test_checksum_reveals_a_snapshot_that_loses_data(start: Start) -> None:
-    bench = start()
-    leader, new = bench.leader(), bench.spare(0)
-    assert bench.request(leader, "POST", "/add")[0] == 200
-    bench.download_snapshot(leader)
-    retry_while_transient(bench, lambda: bench.control.admit(new, bench.voters))
-    until(bench, "its refusal", lambda: bench.status(new).get("refusedSnapshot"))
-
-
 def test_node_that_cannot_load_a_snapshot_keeps_running_and_gets_no_vote(start: Start) -> None:
     bench = start(broken="Restore")
     leader, new = bench.leader(), bench.spare(0)
