@@ -423,6 +423,8 @@ class Wiring:
             self.clock,
             self.policy,
             stop_task=EcsServiceSize(*self.context.ecs_service).stop,
+            tester=self.restore_tester,
+            requires_checksums=self.settings.requires_checksums,
         )
 
     @cached_property

@@ -4,7 +4,9 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.deployment.progress import UNSENT
+from quorumshift.domain.execution_state import HandoverState
 from quorumshift.domain.handover.steps import RETURNED, HandoverInput
+from quorumshift.domain.snapshots.restore_test import UNCHECKED
 from quorumshift.usecases.hooks import HookInvocation, record_result
 from tasks.wiring import answers_ping, evidence, hook_answers, retry_budget, wiring
 
@@ -20,7 +22,10 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     handover_input = HandoverInput.read(event)
     handover = wiring().handover
     check = handover.final_check(handover_input.deployment)
-    result = check.result
+    result, plan = check.result, HandoverState.read(event).plan
+    if unchecked := " ".join(filter(None, (plan.uncompared, plan.rollback_test))):
+        evidence_with_note = {**result.evidence, UNCHECKED: unchecked}
+        result = replace(result, reason=f"{result.reason} {unchecked}", evidence=evidence_with_note)
     invocation = HookInvocation(handover_input.deployment, handover_input.hook)
     if result.passed and handover_input.hook == RETURNED:  # ECS gets it when this execution ends
         unsent = replace(result, evidence={**result.evidence, UNSENT: True})

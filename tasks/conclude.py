@@ -48,4 +48,4 @@ def _finish_reconciliation(state: HandoverState, conclusion: Conclusion) -> None
         return
     observation = state.read_optional_section(ClusterState, "observation")
     cluster = observation.cluster if observation else None
-    wiring().alerter.report_unreconciled(cluster, conclusion.reason)
+    wiring().alerter.report_unreconciled(cluster, conclusion.reason, state.plan.bad_copy)

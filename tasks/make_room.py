@@ -22,5 +22,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     stop_record = build_preemption_record(
         state.execution.name, request.initiator, request.describe()
     )
-    preemptor = Preemptor(app.monitor, app.deployments, state.allows_degraded)
+    preemptor = Preemptor(
+        app.monitor, app.deployments, state.allows_degraded, bool(request.accept_data_loss)
+    )
     return dict(to_json(preemptor.poll(previous, state.timing.poll_seconds, stop_record)))

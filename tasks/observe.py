@@ -25,7 +25,7 @@ from quorumshift.names import (
     VARIABLES,
 )
 from quorumshift.usecases.client_check import find_failing_voter
-from quorumshift.usecases.handover import apply_degraded_override, excuse_accepted_alarms
+from quorumshift.usecases.handover import apply_rollback_overrides, excuse_accepted_alarms
 from tasks.wiring import answers_ping, evidence, wiring
 
 type Query = Callable[[Any], dict[str, Any]]
@@ -46,7 +46,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     handover_input = HandoverInput.read(event)
     state = app.handover.observe(handover_input.deployment or None)
     if handover_input.deployment and app.engine.hooks:
-        state = apply_degraded_override(state, handover_input.deployment, evidence())
+        state = apply_rollback_overrides(state, handover_input.deployment, evidence(), app.dialect)
         state = _flag_unmarked_upgrade(state, handover_input.deployment)
         # Once the handover has turned back, the check would only delay it.
         if (event.get("plan") or event).get("goal") == Colour.GREEN.value:

@@ -32,7 +32,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     if planned.notify:
         from quorumshift.domain.messages.notice import build_stuck_rollback_notice
 
-        notice = build_stuck_rollback_notice(service, handover_input.deployment, planned.reason)
+        notice = build_stuck_rollback_notice(
+            service, handover_input.deployment, planned.reason, has_advice=bool(planned.bad_copy)
+        )
         if not _notify(notice):
             planned = replace(planned, notified=False)  # so that the next iteration tries again
     return dict(to_json(planned))

@@ -5,7 +5,10 @@ from typing import Any
 from quorumshift.domain.cluster.degraded import has_members, is_degraded
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.messages.remaining_problem import find_remaining_problem
+from quorumshift.domain.messages.remaining_problem import (
+    find_data_difference,
+    find_remaining_problem,
+)
 from quorumshift.domain.serialization import to_json
 from tasks.wiring import answers_ping, evidence, wiring
 
@@ -28,7 +31,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         measurements["serving"] = _measure_traffic(state, cluster)
         problem = find_remaining_problem(
             cluster, started_empty=state.starts_empty, is_deployed=False
-        )
+        ) or find_data_difference(verified.seen.verdict.copies)
         if problem:
             measurements["problem"] = to_json(problem)
     state = DeployState.read({**event, "outcome": measurements})

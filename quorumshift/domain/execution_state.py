@@ -450,7 +450,7 @@ class HandoverStep:
     """The result of ``Observe``, ``Plan`` or ``Act``, as far as the handlers themselves need it.
 
     ``stopped``: the deployment was stopped. ``turned``: why the goal changed. ``error``: set by a
-    ``Catch`` if the state failed.
+    ``Catch`` if the state failed. ``Iteration`` describes the last three fields.
     """
 
     stopped: bool = False
@@ -459,6 +459,9 @@ class HandoverStep:
     goal: str | None = None
     turned: str = ""
     error: str | None = field(default=None, metadata=stored_as("Error"))
+    bad_copy: str = ""
+    uncompared: str = ""
+    rollback_test: str | None = None
 
 
 @dataclass(frozen=True)

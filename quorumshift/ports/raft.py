@@ -77,6 +77,13 @@ class Comparing(Protocol):
         """
 
 
+class LossyAdmission(Protocol):
+    """A client for a server whose nodes refuse a snapshot that loads with the wrong checksum."""
+
+    def admit(self, address: str, via: Sequence[str], *, accepts_data_loss: bool = False) -> None:
+        """Admit a node. With ``accepts_data_loss``, it takes whatever it can load."""
+
+
 class CheckedRaft(RaftControl, Protocol):
     """A Raft whose nodes ``raft check`` can test one by one."""
 

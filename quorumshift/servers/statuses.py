@@ -82,6 +82,7 @@ class UnreachableReason:
     ``untrusted``: the node's address, if its certificate cannot be verified.
     ``refused``: the HTTP status with which the node rejects all clients like ours, or 0.
     ``denied``: the node's address and error text, if it only rejects our user.
+    ``refused_snapshot``: it has no status because it couldn't load a peer's snapshot correctly.
     """
 
     why: str
@@ -89,6 +90,7 @@ class UnreachableReason:
     untrusted: str = ""
     refused: int = 0
     denied: tuple[str, str] = ("", "")
+    refused_snapshot: bool = False
 
 
 def resolve_member_addresses(

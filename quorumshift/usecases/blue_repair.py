@@ -8,6 +8,7 @@ second crash would cost the quorum.
 from dataclasses import dataclass
 
 from quorumshift.domain.cluster.policy import Capabilities, Policy
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.progress import DeploymentStatus
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.cluster_analysis import analyse_cluster
@@ -54,6 +55,9 @@ class BlueRepair:
             cluster = self.observer.observe(deployment)
             step = plan_repair(analyse_cluster(cluster, self.capabilities, self.policy))
             if step is not None and self._may_change_votes(deployment):
+                checked = self.handover.copies.check(step, ClusterState(cluster, stopped=False))
+                if checked.refused:
+                    raise ChangeRefused(checked.refused)
                 self.handover.apply(step, cluster)
                 logger.info("Replacing a blue voter: %s %s", step.kind.value, step.address)
                 awaits_learner = step.kind is StepKind.ADMIT

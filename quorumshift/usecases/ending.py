@@ -6,7 +6,7 @@ Each path first checks how its deployment ended, and undoes only what that deplo
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from quorumshift.domain.cluster.degraded import has_members
@@ -152,7 +152,8 @@ class Finalizer:
         """Check the cluster and clean up after a deployment that was rolled back.
 
         Raises ``ClusterUnsafe`` or ``ClusterUnsettled`` unless the cluster is healthy. If another
-        deployment is in progress by now, nothing is checked.
+        deployment is in progress by now, nothing is checked. The verdict includes a comparison of
+        the copies, which can't fail a rollback that has already happened.
         """
         described = self.deployments.describe(deployment)
         observer = self.observer.allow_degraded(described.allows_degraded)
@@ -165,6 +166,9 @@ class Finalizer:
             f"deployment {deployment} was rolled back, but the cluster is unhealthy",
         )
         self.clean_up(deployment)
+        if copies := observer.compare(seen.observation):
+            reasons = (*seen.verdict.reasons, copies.sentence)
+            seen = replace(seen, verdict=replace(seen.verdict, reasons=reasons, copies=copies))
         return Verified(seen)
 
     def _finish_without_cluster(self, deployment: str) -> Verified | None:

@@ -14,12 +14,11 @@ from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.degraded import excuse_full_database
 from quorumshift.domain.cluster.health import Decision, assess_termination, evaluate_health
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
-from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.replica_consistency import Agreement, why_alarm_blocks_removal
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import WAS_STOPPED, DeploymentStatus, HookResult
-from quorumshift.domain.deployment.stop_records import DEGRADED_ROLLBACK
+from quorumshift.domain.deployment.stop_records import DEGRADED_ROLLBACK, LOSSY_ROLLBACK
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.degraded import lacks_old_nodes
 from quorumshift.domain.handover.memory import Iteration, StepResult
@@ -28,8 +27,9 @@ from quorumshift.domain.serialization import to_json
 from quorumshift.domain.text import comma_list
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import DeploymentReader, Evidence
-from quorumshift.ports.raft import Draining, RaftControl, Ready
+from quorumshift.ports.raft import Draining, LossyAdmission, RaftControl, Ready, RestoreTester
 from quorumshift.ports.system import Clock
+from quorumshift.usecases.copy_checks import CopyChecks
 from quorumshift.usecases.missing_rollback import confirm_left_on_green
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.retries import why_superseded
@@ -64,21 +64,27 @@ class FinalCheck:
     at: float
 
 
-def apply_degraded_override(
-    state: ClusterState, deployment: str, evidence: Evidence
+def apply_rollback_overrides(
+    state: ClusterState, deployment: str, evidence: Evidence, capabilities: Capabilities
 ) -> ClusterState:
-    """Return ``state`` with ``allows_degraded`` set if a replacing execution has asked, in the
-    evidence log, for this deployment's rollback not to wait for missing old nodes.
+    """Return ``state`` with ``allows_degraded`` or ``accepts_data_loss`` set if a replacing
+    execution has asked, in the evidence log, to apply that option to this deployment's rollback.
 
     The log is read only if that could matter, so its outage delays no other rollback.
     """
-    if state.allows_degraded or not (state.stopped and lacks_old_nodes(state.cluster)):
+    lacks_nodes = not state.allows_degraded and lacks_old_nodes(state.cluster)
+    if not (state.stopped and (lacks_nodes or capabilities.has_own_snapshots)):
         return state
     try:
-        return replace(state, allows_degraded=DEGRADED_ROLLBACK in evidence.read(deployment))
+        records = evidence.read(deployment)
     except Exception as error:  # noqa: BLE001 # the rollback continues with the strict policy
-        logger.warning("Could not check whether a degraded rollback is allowed: %s", error)
+        logger.warning("Could not check whether the rollback has an override: %s", error)
         return state
+    return replace(
+        state,
+        allows_degraded=state.allows_degraded or DEGRADED_ROLLBACK in records,
+        accepts_data_loss=LOSSY_ROLLBACK in records,
+    )
 
 
 def excuse_accepted_alarms(state: ClusterState) -> ClusterState:
@@ -92,7 +98,8 @@ def excuse_accepted_alarms(state: ClusterState) -> ClusterState:
 class Handover:
     """Observes and changes one service's Raft membership.
 
-    ``stop_task`` stops an ECS task, given its ID and a reason.
+    ``stop_task`` stops an ECS task, given its ID and a reason. ``CopyChecks`` describes ``tester``
+    and ``requires_checksums``.
     """
 
     def __init__(
@@ -105,7 +112,10 @@ class Handover:
         policy: Policy,
         *,
         stop_task: Callable[[str, str], None],
+        tester: RestoreTester | None = None,
+        requires_checksums: bool = False,
     ) -> None:
+        self.copies = CopyChecks(observer, raft.dialect, clock, policy, tester, requires_checksums)
         self._stop_task = stop_task
         self._observer = observer
         self._raft = raft
@@ -137,6 +147,8 @@ class Handover:
             stopped,
             superseded=superseded_reason,
             allows_degraded=details.allows_degraded,
+            is_urgent=details.is_urgent,
+            accepts_data_loss=details.accepts_data_loss and not stopped,
         )
 
     def _explain_if_left_on_green(self, deployment: str) -> str:
@@ -164,17 +176,32 @@ class Handover:
         respond.
         """
         step = planned.plan.step
-        cluster = state.cluster
         if step is None:
             return StepResult(refused="")
+        tested = None
+        is_untested = planned.goal is Colour.GREEN and planned.rollback_test is None
+        # The test can take minutes, so it comes before the checks that the step is still safe.
+        if deployment and is_untested and self.copies.is_rollback_test_due(step, state.cluster):
+            details = self._deployments.describe_briefly(deployment)
+            if (test := self.copies.test_rollback(details, state.cluster)).refused:
+                return test
+            tested = test.rollback_test
+        return replace(self._act(step, planned, state, deployment), rollback_test=tested)
+
+    def _act(
+        self, step: Step, planned: Iteration, state: ClusterState, deployment: str | None
+    ) -> StepResult:
+        cluster = state.cluster
         if (changed := self._describe_deployment_change(state, deployment)) is not None:
             return StepResult(changed)
         if recovered := self._find_recovered_voters(step, cluster):
             return StepResult(f"{comma_list(recovered)} started responding again")
         rolling_back = deployment is not None and planned.goal is Colour.BLUE
-        # The data consistency check never blocks a blue/green rollback.
-        if not rolling_back and (refusal := self._refuse_if_data_is_needed(step, cluster)):
-            return refusal
+        # A deployment's own override doesn't let its rollback damage the old copies.
+        if (rolling_back and not state.stopped) or not self._raft.dialect.has_own_snapshots:
+            state = replace(state, accepts_data_loss=False)
+        if (checked := self.copies.check(step, state, rolling_back=rolling_back)).refused:
+            return checked
         if step.kind is StepKind.ADMIT and (failure := self._replace_diverged_leader(cluster)):
             return StepResult(failure)
         deadline = self._clock.now() + (RETRY_SECONDS if step.kind in _RETRIED_STEPS else 0)
@@ -185,9 +212,8 @@ class Handover:
             if unreachable:
                 return StepResult(f"{comma_list(unreachable)} stopped responding")
             try:
-                self._execute_step(
-                    step, _list_members_to_contact(cluster, earlier_attempts=planned.asked_before)
-                )
+                via = _list_members_to_contact(cluster, earlier_attempts=planned.asked_before)
+                self._execute_step(step, via, accepts_data_loss=state.accepts_data_loss)
             except ChangeRefused as error:
                 return StepResult(str(error))
             except Transient as error:
@@ -199,28 +225,7 @@ class Handover:
             else:
                 if step.kind is StepKind.ADMIT and planned.plan.promotes_next:
                     self._wait_for_learner(step.address, _list_members_to_contact(cluster)[:1])
-                return StepResult(refused="")
-
-    def _refuse_if_data_is_needed(
-        self, step: Step, cluster: ClusterObservation
-    ) -> StepResult | None:
-        """Return a refusal if the step would remove a healthy voter whose copy of the data is still
-        needed, because the other copies may be damaged. Otherwise, return ``None``."""
-        node = cluster.node(step.address)
-        removes_node = step.kind in (StepKind.REMOVE, StepKind.END)
-        if not (removes_node and node and node.task):
-            return None
-        if node not in evaluate_health(cluster, self._policy).healthy:
-            return None
-        # This is an alarm that the server itself has raised, not a CloudWatch alarm.
-        if alarm := why_alarm_blocks_removal(cluster, node):
-            return StepResult(alarm)
-        comparison = self._observer.compare(cluster)
-        if comparison is None or comparison.can_spare(node.address):
-            return None
-        green = [other.address for other in cluster.nodes if other.colour is Colour.GREEN]
-        reason = comparison.explain_version_fault(green) or comparison.sentence
-        return StepResult(reason, copies_differ=comparison.agreement is Agreement.DIFFER)
+                return checked
 
     def _replace_diverged_leader(self, cluster: ClusterObservation) -> str:
         """Transfer leadership if the leader's data differs from the majority's, because a new node
@@ -346,12 +351,14 @@ class Handover:
         """
         self._execute_step(step, _list_members_to_contact(cluster))
 
-    def _execute_step(self, step: Step, via: list[str]) -> None:
+    def _execute_step(self, step: Step, via: list[str], *, accepts_data_loss: bool = False) -> None:
         """Make the ECS or Raft call for a step. ``via`` lists the members to contact, in order."""
         if step.kind in (StepKind.LOCK, StepKind.RELEASE):
             self._locks.apply(step)
         elif step.kind is StepKind.END:
             self._stop_task(arn_suffix(str(step.task)), _STOP_REASON)
+        elif step.kind is StepKind.ADMIT and accepts_data_loss:
+            cast("LossyAdmission", self._raft).admit(step.address, via, accepts_data_loss=True)
         elif step.kind is StepKind.ADMIT:
             self._raft.admit(step.address, via)
         elif step.kind is StepKind.DONE:

@@ -12,7 +12,7 @@ from quorumshift.domain.deployment.budgets import (
 )
 from quorumshift.domain.deployment.progress import DeploymentStatus, HookResult
 from quorumshift.domain.deployment.rollback import RollbackDecision
-from quorumshift.domain.deployment.stop_records import DEGRADED_ROLLBACK
+from quorumshift.domain.deployment.stop_records import DEGRADED_ROLLBACK, LOSSY_ROLLBACK
 from quorumshift.domain.errors import DeploymentActive, Transient
 from quorumshift.domain.serialization import stored_as
 from quorumshift.logs import logger
@@ -50,7 +50,8 @@ class Preemption:
 @dataclass(frozen=True, slots=True)
 class Preemptor:
     """Stops the running deployment, and follows it to its end. With ``allows_degraded``, its
-    rollback doesn't wait for old tasks that may never start.
+    rollback doesn't wait for old tasks that may never start. With ``accepts_data_loss``, it
+    promotes old tasks that didn't get all the data.
 
     To *follow* a deployment here is to poll it. ``stop_record`` is the evidence log entry which
     shows that this execution stopped it.
@@ -59,6 +60,7 @@ class Preemptor:
     monitor: DeploymentMonitor
     history: Deployments
     allows_degraded: bool = False
+    accepts_data_loss: bool = False
 
     def poll(
         self, last: Preemption | None, poll_seconds: int, stop_record: HookResult
@@ -178,6 +180,8 @@ class Preemptor:
         other = preemption.deployment
         if self.allows_degraded and not self._is_recorded(other, DEGRADED_ROLLBACK):
             self._record_reason(other, DEGRADED_ROLLBACK)
+        if self.accepts_data_loss and not self._is_recorded(other, LOSSY_ROLLBACK):
+            self._record_reason(other, LOSSY_ROLLBACK)
         last_status = RollbackStatus.waiting(preemption.rollback_waited)
         rollback = self.monitor.poll_rollback(
             other, last_status, PollIntervals(poll_seconds, PREEMPTION_TIMEOUT_SECONDS)

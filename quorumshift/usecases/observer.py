@@ -26,12 +26,12 @@ from quorumshift.domain.cluster.matching import (
     build_cluster_observation,
     delay_votes_after_scale_in,
 )
-from quorumshift.domain.cluster.observation import ClusterObservation, RaftView, Task
+from quorumshift.domain.cluster.observation import ClusterObservation, Node, RaftView, Task
 from quorumshift.domain.cluster.policy import LimitedContract, Policy
 from quorumshift.domain.cluster.replacement import mark_leaving
 from quorumshift.domain.cluster.replica_consistency import Comparison, build_unknown_comparison
 from quorumshift.domain.errors import ClusterUnsafe, ClusterUnsettled, Transient
-from quorumshift.ports.raft import RaftControl, Ready
+from quorumshift.ports.raft import Comparing, RaftControl, Ready
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import Roster, TaskDiscovery
 
@@ -233,6 +233,11 @@ class Observer(HealthWait):
     def compare(self, seen: ClusterObservation) -> Comparison | None:
         """See :func:`compare_copies`."""
         return compare_copies(self._raft, seen, self._policy)
+
+    def compare_nodes(self, nodes: Sequence[Node]) -> Comparison | None:
+        """Compare these members' copies, or return ``None`` if the server kind compares nothing."""
+        addresses = sorted(node.address for node in nodes)
+        return cast("Comparing", self._raft).compare(addresses) if self.compares else None
 
     def of_roster(self, roster: Roster) -> ClusterObservation:
         """Ask the nodes of tasks that are listed already."""

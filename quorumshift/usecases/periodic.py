@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.replacement import ReplacementProgress
@@ -416,11 +417,18 @@ class Alerter:
     notifier: Notifier
     sent: SentMessages
 
-    def report_unreconciled(self, cluster: ClusterObservation | None, reason: str) -> None:
+    def report_unreconciled(
+        self, cluster: ClusterObservation | None, reason: str, bad_copy: str = ""
+    ) -> None:
         """Notify the operator that the voters can't be updated to match the running tasks.
 
         If ``cluster``, the last observation, shows a lost quorum, report that instead, once a day.
+        Every later handover finds the same task with a ``bad_copy``, so that is also sent daily.
         """
+        if cluster and bad_copy:
+            cause = f"bad-copy-{arn_suffix(bad_copy)}-{cluster.at // SAME_PROBLEM_SECONDS:.0f}"
+            self.notify_once(cause, build_unreconciled_notice(self.service, reason))
+            return
         lost_quorum = find_lost_quorum(cluster) if cluster else None
         if cluster is None or lost_quorum is None:
             notice = build_unreconciled_notice(self.service, reason)

@@ -9,6 +9,7 @@ from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import WAS_STOPPED, HookResult
 from quorumshift.domain.execution_state import HandoverState, HandoverStep
+from quorumshift.domain.handover.bad_copies import COPIES_DIFFER
 from quorumshift.domain.handover.steps import HandoverInput, StepKind
 
 if TYPE_CHECKING:
@@ -93,7 +94,9 @@ def conclude_handover(state: HandoverState) -> Conclusion:
         return Conclusion("HandedBack", reason, votes_are_on_blue=True)
     if why_reversed and plan.reason:
         reason = f"{why_reversed}; {plan.reason}"
-    return Conclusion("HandoverBlocked", reason, votes_are_on_blue=False)
+    return Conclusion(
+        COPIES_DIFFER if plan.bad_copy else "HandoverBlocked", reason, votes_are_on_blue=False
+    )
 
 
 def build_hook_failure(conclusion: Conclusion, plan: HandoverStep) -> HookResult:

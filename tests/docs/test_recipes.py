@@ -87,6 +87,9 @@ NOT_RUN_HERE = {
     "quorumshift uninstall --delete-service NAME --no-snapshot": (
         "needs CloudFormation; tests/service_lifecycle/test_install_without_cluster.py runs it"
     ),
+    "quorumshift deploy --image TAG --replace --accept-data-loss --irreversible": (
+        "needs a team's own server; tests/servers/examples/test_starter.py runs it"
+    ),
     "etcdctl member remove": "needs etcd; tests/launcher/restore/test_setups.py runs it",
     **dict.fromkeys(
         find_recipes("quorumshift recover --snapshot .*"),

@@ -21,6 +21,7 @@ from quorumshift.usecases.handover import (
     RETRY_SECONDS,
     Handover,
 )
+from tests.domain.strategies import ETCD
 from tests.usecases.handover_runs import POLICY, build_handover
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
@@ -86,6 +87,8 @@ def test_observation_between_deployments_reports_a_newly_running_deployment() ->
 
 class RefusingRaft:
     """A cluster that refuses every change."""
+
+    dialect = ETCD
 
     def __init__(self, error: Exception) -> None:
         self.error = error

@@ -26,6 +26,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import (
+    REFUSED_SNAPSHOT,
     ClusterObservation,
     Colour,
     MemberListSource,
@@ -163,6 +164,8 @@ def why_member_unhealthy(node: Node, leader: Node, voters: Sequence[Node], polic
     report = node.report
     if node.stopping:
         return "is being stopped by AWS"
+    if node.refused_snapshot:
+        return REFUSED_SNAPSHOT
     if report is None:
         # ``other_cluster`` is the complaint about a node that answered for a different cluster.
         return node.other_cluster or "did not respond"

@@ -213,6 +213,7 @@ def _build_node(
         leaving=task.leaving if task else False,
         stopping=stopping,
         instance=task.instance if task else "",
+        refused_snapshot=member is not None and address in view.refused_snapshot,
     )
 
 

@@ -12,7 +12,10 @@ from enum import StrEnum
 
 from quorumshift.domain.cluster.storage import NodeData, StorageChange
 from quorumshift.domain.cluster.unfinished_restore import UnfinishedRestore
-from quorumshift.domain.serialization import once_stored_as, stored_as
+from quorumshift.domain.serialization import OPTIONAL, once_stored_as, stored_as
+
+REFUSED_SNAPSHOT = "refused the leader's snapshot, because it could not load the same data from it"
+"""The complaint about a node with ``refused_snapshot``, worded to follow its address."""
 
 
 class Colour(StrEnum):
@@ -176,6 +179,8 @@ class RaftView:
     """What each address reports about its files, for ``data_loss.protect_data``."""
     restore: UnfinishedRestore | None = None
     """The restore that a member list records, if any."""
+    refused_snapshot: tuple[str, ...] = ()
+    """The addresses of the nodes that have refused a peer's snapshot, with or without a report."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -266,6 +271,9 @@ class Node:
     two minutes at most, and counts as a member without a task."""
     instance: str = ""
     """The id of its task's container instance, or an empty string if it has none."""
+    refused_snapshot: bool = field(default=False, metadata=OPTIONAL)
+    """Whether it's a member that can't catch up, because the leader's snapshot doesn't load or
+    loads with a different checksum."""
 
     @property
     def knows_leader(self) -> bool:

@@ -15,6 +15,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Node, quorum
+from quorumshift.domain.serialization import OPTIONAL
 from quorumshift.domain.text import and_list
 
 MAX_STORED_READINGS = 3
@@ -99,8 +100,12 @@ class Comparison:
     remedy: str = ""
     """If they differ: how this server kind repairs a copy, as whole sentences."""
     spare: tuple[str, ...] = ()
-    """The odd members that may be replaced first, because they're outvoted and aren't part of the
-    majority in any reading that differs."""
+    """The members that may be replaced first. They're outvoted and aren't part of the majority in
+    any reading that differs, or they can't be compared while the others agree."""
+    lacking: tuple[str, ...] = field(default=(), metadata=OPTIONAL)
+    """The members whose version reports no valid checksum."""
+    since: Mapping[str, int] = field(default_factory=dict, metadata=OPTIONAL)
+    """The log index of the snapshot that each member's copy was loaded from, if it's reported."""
 
     @property
     def allows_any_removal(self) -> bool:
@@ -109,7 +114,14 @@ class Comparison:
 
     def can_spare(self, address: str) -> bool:
         """Whether this member's copy may be discarded."""
-        return self.allows_any_removal or (self.majority and address in self.spare)
+        return self.allows_any_removal or address in self.spare
+
+    def separates(self, first: str, second: str) -> bool:
+        """Whether these two members' copies differ from each other."""
+        return any(
+            len({reading.values[one] for one in (first, second) if one in reading.values}) > 1
+            for reading in self.readings
+        )
 
     def outvotes(self, address: str) -> bool:
         """Whether a majority shows that this member's copy is wrong. No new node may copy it."""

@@ -19,7 +19,7 @@ from quorumshift.domain.cluster.observation import (
 from quorumshift.domain.cluster.replica_consistency import Comparison
 from quorumshift.domain.cluster.warnings import ClusterWarning
 from quorumshift.domain.releases import StackRelease
-from quorumshift.domain.serialization import from_json, stored_as
+from quorumshift.domain.serialization import OPTIONAL, from_json, stored_as
 
 ACTIVITY_SINCE = "activitySince"
 """The event key with which the GitHub action asks a guard's ``Observe`` function only for ECS's
@@ -128,6 +128,11 @@ class ClusterState:
     """The duration of a guard's locks, or ``None`` for blue/green."""
     allows_degraded: bool = False
     """Whether the named deployment was requested with ``allowDegraded``."""
+    is_urgent: bool = field(default=False, metadata=OPTIONAL)
+    """Whether the named deployment is a rollback, or a fix during an outage."""
+    accepts_data_loss: bool = field(default=False, metadata=OPTIONAL)
+    """Whether the named deployment was requested with ``acceptDataLoss``. Once it has stopped, this
+    is whether the request that replaces it was."""
     veto: str = field(default="", metadata=stored_as("unmarkedUpgrade"))
     """Why green must not have the votes: its upgrade skips a minor version or had to be marked
     irreversible, or it fails its clients."""

@@ -24,6 +24,12 @@ DEGRADED_ROLLBACK = HookResult(
     reason="the execution that replaces this deployment allows a degraded cluster",
 )
 """The evidence that extends ``allowDegraded`` to the rollback of a preempted deployment."""
+LOSSY_ROLLBACK = HookResult(
+    "AcceptDataLoss",
+    passed=True,
+    reason="the execution that replaces this deployment accepts that its rollback loses data",
+)
+"""The evidence that extends ``acceptDataLoss`` to the rollback of a preempted deployment."""
 
 STOP = "Stop"
 """The name of the hook result that records a ``quorumshift stop``."""

@@ -13,6 +13,7 @@ The state machine ``handover`` repeats three states: ``Observe``, ``Plan``, ``Ac
                               obstacles  why there is no path, and what the operator can do
       4. decide             iteration  step, wait, done or blocked
                               between_deployments: the rules when no deployment runs
+                              bad_copies: the rules for a learner with different data
     -> Iteration, stored as JSON
 
 Only a plan that is blocked, stuck or at the end of a pause leads back to 2, once: the goal becomes

@@ -14,6 +14,7 @@ from quorumshift.domain.cluster.health import (
     why_member_unhealthy,
 )
 from quorumshift.domain.cluster.observation import (
+    REFUSED_SNAPSHOT,
     ClusterObservation,
     Colour,
     Node,
@@ -117,6 +118,8 @@ def why_unfit(node: Node, leader: Node, policy: Policy) -> str:
 
     The text is worded to follow the node's address.
     """
+    if node.refused_snapshot:
+        return REFUSED_SNAPSHOT
     if node.report is None:
         is_learner = node.role is RaftRole.LEARNER
         return (

@@ -9,6 +9,7 @@ The handover applies these safety rules:
 - It queries the voters again just before it removes a vote or a lock.
 - It never promotes a green node that has bootstrapped a separate cluster. Unless ECS replaces that
   task within ``settle_deadline_seconds``, the handover is reversed.
+- It never promotes a learner that didn't get the leader's data (see ``bad_copies``).
 - It doesn't add voters or let blue stop while the cluster rejects writes, for example because of
   etcd's ``NOSPACE`` alarm.
 - It's reversed if green runs a release from which the cluster couldn't return, unless the
@@ -27,10 +28,11 @@ the start of the handover, the handover waits for it to expire.
 
 from dataclasses import dataclass, replace
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour
+from quorumshift.domain.cluster.observation import REFUSED_SNAPSHOT, ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.budgets import get_min_pause_seconds
+from quorumshift.domain.handover.bad_copies import choose_advice, find_refusing_learner, has_voter
 from quorumshift.domain.handover.between_deployments import (
     decide_without_deployment,
     trouble_text,
@@ -55,6 +57,7 @@ from quorumshift.domain.handover.steps import (
     Plan,
     PlanDecision,
     RefusedSteps,
+    Step,
     StepKind,
 )
 from quorumshift.domain.text import comma_list
@@ -80,6 +83,7 @@ class _Context:
     analysis: ClusterAnalysis
     memory: Memory
     last: Iteration | None
+    last_result: StepResult
     between_deployments: bool
     rolling_back: bool
 
@@ -156,7 +160,8 @@ def next_iteration(
         return _end_as_superseded(state, requested_colour, last)
     analysis = analyse_cluster(state.cluster, capabilities, policy)
     memory = _update_memory(analysis, last, last_result, between_deployments=between_deployments)
-    context = _Context(state, analysis, memory, last, between_deployments, rolling_back)
+    result = last_result or StepResult(refused="")
+    context = _Context(state, analysis, memory, last, result, between_deployments, rolling_back)
 
     course = current_course(requested_colour, last, stopped=state.stopped)
     if veto:
@@ -164,12 +169,22 @@ def next_iteration(
     # A green member reports its release once it's a learner, which is before it gets a vote.
     if state.veto and course.colour is Colour.GREEN:
         course = replace(course, colour=Colour.BLUE, rollback_reason=state.veto)
-    # The last step found that the members' data differs. ``refused`` has the explanation.
-    if last_result and last_result.copies_differ and course.colour is Colour.GREEN:
-        course = replace(course, colour=Colour.BLUE, rollback_reason=last_result.refused)
+    if course.colour is Colour.GREEN and (reason := _explain_bad_green_data(context)):
+        course = replace(course, colour=Colour.BLUE, rollback_reason=reason)
     plan = _plan_course(context, course)
     route = _revise_route(context, _Route(course, plan, _find_stuck_since(context, plan, last)))
     return _build_iteration(context, route)
+
+
+def _explain_bad_green_data(context: _Context) -> str:
+    """Return why green's data rules it out, or an empty string. Without a blue voter, a rollback
+    would only copy that data."""
+    cluster = context.state.cluster
+    if not has_voter(cluster, Colour.BLUE):
+        return ""
+    if (learner := find_refusing_learner(cluster)) and learner.colour is Colour.GREEN:
+        return f"The new task {learner.address} {REFUSED_SNAPSHOT}. Check its logs"
+    return context.last_result.refused if context.last_result.copies_differ else ""
 
 
 def _end_as_superseded(
@@ -222,9 +237,25 @@ def _plan_course(context: _Context, course: Course) -> Plan:
         policy = relax_for_rollback(analysis, goal, policy)
     plan = plan_towards(analysis, goal, policy, _find_steps_to_avoid(context, course))
     is_waiting_on_path = plan.decision is PlanDecision.WAIT and plan.path
-    if is_waiting_on_path and (step := plan_stale_learner_removal(analysis.observation, memory)):
+    step = plan_stale_learner_removal(analysis.observation, memory) or _plan_readmission(context)
+    if is_waiting_on_path and step:
         return replace(plan, decision=PlanDecision.STEP, step=step, reason=step.reason)
     return plan
+
+
+def _plan_readmission(context: _Context) -> Step | None:
+    """Remove a learner that refused a snapshot, once the operator lets the rollback lose data. Only
+    a new admission can tell it so. The wait keeps a snapshot that never loads from causing a hot
+    loop."""
+    state, deadline = context.state, context.analysis.policy.settle_deadline_seconds
+    learner = find_refusing_learner(state.cluster)
+    if not (learner and state.stopped and state.accepts_data_loss):
+        return None
+    since = (one.since for one in context.memory.unhealthy if one.address == learner.address)
+    if context.at - next(since, context.at) < deadline:
+        return None
+    reason = "The learner must join again to accept a snapshot that loses data."
+    return Step(StepKind.REMOVE, learner.address, learner.raft_id, learner.task, reason)
 
 
 def _revise_route(context: _Context, route: _Route) -> _Route:
@@ -346,6 +377,7 @@ def _build_iteration(context: _Context, route: _Route) -> Iteration:
     ruling = _adopt_plan_decision(context, route)
     ruling = drain_ruling = _wait_for_users(context, ruling, route.course.colour)
     ruling = _apply_rules_between_deployments(context, ruling, route.plan, problem_since)
+    ruling, bad_copy = _report_bad_copy(context, ruling, route.plan)
     ruling = _wait_for_stop(context, ruling, route.plan)
     ruling = _enforce_timeout(context, ruling)
 
@@ -355,8 +387,10 @@ def _build_iteration(context: _Context, route: _Route) -> Iteration:
     notify = (
         not was_notified
         and not context.between_deployments
-        and _is_rollback_stuck(context, route, ruling)
+        and (_is_rollback_stuck(context, route, ruling) or bool(bad_copy))
     )
+    result, last = context.last_result, context.last
+    earlier_test = last.rollback_test if last else None
     return Iteration(
         decision=ruling.decision,
         goal=route.course.colour,
@@ -377,6 +411,9 @@ def _build_iteration(context: _Context, route: _Route) -> Iteration:
         notify=notify,
         problem_since=problem_since,
         number=number,
+        bad_copy=bad_copy,
+        uncompared=result.uncompared or (last.uncompared if last else ""),
+        rollback_test=result.rollback_test if earlier_test is None else earlier_test,
     )
 
 
@@ -458,6 +495,26 @@ def _apply_rules_between_deployments(
         return ruling
     decision, reason = verdict
     return replace(ruling, decision=IterationDecision(decision.value), reason=reason)
+
+
+def _report_bad_copy(context: _Context, ruling: _Ruling, plan: Plan) -> tuple[_Ruling, str]:
+    """If a blue learner with a bad copy is next to vote, explain that, and also return its task.
+    Between deployments, give up: every other task would get the same data."""
+    cluster = context.state.cluster
+    step = plan.path[1].step if len(plan.path) > 1 else None
+    node = cluster.node(step.address) if step and step.kind is StepKind.PROMOTE else None
+    is_held = ruling.decision is IterationDecision.WAIT or plan.step == step
+    if not (node and node.colour is Colour.BLUE and is_held) or context.state.busy:
+        return ruling, ""
+    if node.refused_snapshot:
+        problem = f"{node.address} {REFUSED_SNAPSHOT}."
+    elif context.last_result.copies_differ and context.last and context.last.plan.step == step:
+        problem = context.last_result.refused
+    else:
+        return ruling, ""
+    decision = IterationDecision.BLOCKED if context.between_deployments else ruling.decision
+    reason = f"{problem} Next, {choose_advice(cluster)}."
+    return replace(ruling, decision=decision, reason=reason), node.task or ""
 
 
 def _wait_for_stop(context: _Context, ruling: _Ruling, plan: Plan) -> _Ruling:

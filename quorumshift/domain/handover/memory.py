@@ -20,7 +20,7 @@ from quorumshift.domain.handover.locks import (
     list_nodes_with_our_lock,
 )
 from quorumshift.domain.handover.steps import Plan, RefusedSteps, Step, StepKind
-from quorumshift.domain.serialization import stored_as
+from quorumshift.domain.serialization import OPTIONAL, stored_as
 
 _MAX_REASON_CHARS = 300
 """The limit on a refusal's reason, which is stored in the state of every later iteration."""
@@ -371,11 +371,14 @@ class StepResult:
     """The result of a step.
 
     ``refused`` is why the step was rejected, or empty if it was accepted. ``copies_differ`` means
-    that it was rejected because the members' data differs, so a handover to green must roll back.
+    that it was rejected because the members' data differs or may differ, so a handover to green
+    must roll back. ``Iteration`` keeps the other fields.
     """
 
     refused: str
     copies_differ: bool = False
+    uncompared: str = field(default="", metadata=OPTIONAL)
+    rollback_test: str | None = field(default=None, metadata=OPTIONAL)
 
 
 class IterationDecision(StrEnum):
@@ -433,3 +436,10 @@ class Iteration:
     seconds."""
     number: int = field(default=1, metadata=stored_as("turns"))
     """How many iterations there have been, with this one."""
+    bad_copy: str = field(default="", metadata=OPTIONAL)
+    """The task of the learner that is next to vote, if it didn't get the leader's data."""
+    uncompared: str = field(default="", metadata=OPTIONAL)
+    """A sentence for the deployment's result, if green's data wasn't compared with blue's."""
+    rollback_test: str | None = field(default=None, metadata=OPTIONAL)
+    """A sentence for that result unless an old task has read green's snapshot correctly, or
+    ``None`` before that test."""

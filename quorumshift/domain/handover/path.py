@@ -147,6 +147,7 @@ class PlannerInput:
             # In a rollback, for example, ECS stops a green task as soon as it's unlocked.
             released_tasks_stop=not is_towards_green(self),
             locks_green=cover is not LockCover.NONE and not self.unlocked_green,
+            blue_admits=self.capabilities.has_own_snapshots,
         )
 
     @property

@@ -391,14 +391,17 @@ def build_watchdog_cleanup_notice(
     )
 
 
-def build_stuck_rollback_notice(service: Sender, deployment: str, reason: str) -> Notification:
-    """Report that a reverse handover is blocked."""
+def build_stuck_rollback_notice(
+    service: Sender, deployment: str, reason: str, *, has_advice: bool = False
+) -> Notification:
+    """Report that a reverse handover is blocked. ``has_advice``: the reason says what to do."""
     text = (
         f"The {service} rollback is stuck moving the votes back to the old tasks: "
         f"{reason.rstrip('. ')}. Meanwhile, the locks are renewed and no voter that the quorum "
-        "needs is removed. The attempt times out 40 minutes after it started.\n\n"
-        f"Next: Do not stop any voting task. {STUCK_ROLLBACK_ADVICE}."
+        "needs is removed. The attempt times out 40 minutes after it started."
     )
+    if not has_advice:
+        text += f"\n\nNext: Do not stop any voting task. {STUCK_ROLLBACK_ADVICE}."
     headline = Headline(Event.WAITS, "handing the votes back is blocked")
     return compose_notification(
         service, headline, _build_minimal_state(deployment), text, (PLAN, STATUS)

@@ -1,4 +1,4 @@
-"""Decides whether a service still needs the operator after a deployment with ``allowDegraded``."""
+"""Decides whether a service still needs the operator after a deployment or its rollback."""
 
 from quorumshift.domain.cluster.alarms import AlarmKind, find_alarm_kinds
 from quorumshift.domain.cluster.degraded import (
@@ -7,6 +7,7 @@ from quorumshift.domain.cluster.degraded import (
     has_members,
 )
 from quorumshift.domain.cluster.observation import ClusterObservation
+from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
 from quorumshift.domain.execution_state import RemainingProblem
 
 _RECOVER = "quorumshift recover"
@@ -33,3 +34,10 @@ def find_remaining_problem(
         return None
     command = FULL_DATABASE_MANUAL if kinds == {AlarmKind.NO_SPACE} else "quorumshift status"
     return RemainingProblem("the cluster rejects writes", explain_rejected_writes(cluster), command)
+
+
+def find_data_difference(copies: Comparison | None) -> RemainingProblem | None:
+    """Return the problem if the voters' copies of the data differ."""
+    if copies is None or copies.agreement is not Agreement.DIFFER:
+        return None
+    return RemainingProblem("the nodes' data differs", copies.sentence, "quorumshift verify")

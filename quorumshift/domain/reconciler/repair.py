@@ -13,6 +13,7 @@ from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import find_lost_quorum
+from quorumshift.domain.handover.bad_copies import KEEP_THE_LEADER, find_refusing_learner
 from quorumshift.domain.handover.degraded import lacks_old_nodes
 from quorumshift.domain.handover.goal import goal_for
 from quorumshift.domain.handover.planner import plan_handover
@@ -23,12 +24,14 @@ from quorumshift.domain.reconciler.gaps import RECOVER_ADVICE
 def recommend_repair(
     cluster: ClusterObservation, capabilities: Capabilities, policy: Policy
 ) -> str:
-    """Return the advice for a lost quorum, a hung voter or a full database, or nothing if no
-    command would help."""
+    """Return the advice for a lost quorum, a refused snapshot, a hung voter or a full database, or
+    nothing if no command would help."""
     if find_lost_quorum(cluster):
         return RECOVER_ADVICE
     if cluster.membership_unknown or evaluate_health(cluster, policy).leader is None:
         return ""
+    if find_refusing_learner(cluster):
+        return KEEP_THE_LEADER
     # A voter is hung if its task runs but it doesn't respond, not even for another cluster.
     hung = [
         node for node in cluster.voters if node.task and not (node.report or node.other_cluster)

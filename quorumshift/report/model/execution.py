@@ -116,7 +116,7 @@ class ExecutionRecord:
     ``environment``: the stacks' ``environment.name``, if the execution recorded it.
     ``ignored_alarms``: the alarms that ``ignoreFiringAlarms`` or ``allowDegraded`` applied to, and
     those that don't exist.
-    ``problem``: present if the cluster still has no data or rejects writes.
+    ``problem``: present if the cluster still has no data, rejects writes or has differing copies.
     ``started_empty``: present if no task had any data when the deployment started.
     ``ran_pre_deploy``: present if a pre-deploy step has run, or may have.
     ``overrode_freeze``: only if the request has ``overrideFreeze``: whether there was a freeze.

@@ -5,8 +5,9 @@ from dataclasses import replace
 
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.ecs.service import list_tasks
-from quorumshift.domain.cluster.observation import ClusterObservation
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.errors import ObservationFailed
+from quorumshift.domain.handover import bad_copies
 from quorumshift.domain.reconciler import repair
 from quorumshift.domain.reconciler.gaps import ProtectionGap
 from quorumshift.domain.recovery.overwrite import STOPPED_BY_RECOVER
@@ -32,6 +33,10 @@ def diagnose(
         problem, check_error = check_traffic(service, observation)
         advice = recommend_repair(service, observation)
         health = replace(health, misrouted=problem, traffic_unchecked=check_error, repair=advice)
+    learner = bad_copies.find_refusing_learner(observation)
+    if learner and learner.colour is Colour.BLUE and observation.has_proven_quorum:
+        advice = bad_copies.choose_advice(observation)
+        return health, Advice.of(f"{learner.address} refused the leader's snapshot, so {advice}")
     return health, Advice.of("")
 
 

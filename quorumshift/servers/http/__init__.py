@@ -29,6 +29,7 @@ class Http(ServerKind):
         leadership_transfer=True,
         removal=True,
         joins_need_every_voter=True,  # not known of a service, so assume the stricter rule
+        has_own_snapshots=True,
     )
 
     def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:

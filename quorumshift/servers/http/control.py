@@ -35,6 +35,7 @@ from quorumshift.adapters.connection import (
 )
 from quorumshift.adapters.http import JsonResponse, post
 from quorumshift.domain.cluster.observation import (
+    REFUSED_SNAPSHOT,
     MemberListSource,
     MemberStatus,
     RaftMember,
@@ -132,7 +133,12 @@ class HttpRaft(HttpMembershipClient):
         unreachable = [answer for answer in answers if isinstance(answer, UnreachableReason)]
         statuses, finishing_restore = split_off_replaced_members(statuses)
         view = self._describe_cluster(statuses, unreachable, deadline)
-        return replace(view, restore=view.restore or finishing_restore)
+        refusing = tuple(
+            address
+            for address, answer in zip(asked, answers, strict=True)
+            if answer.refused_snapshot
+        )
+        return replace(view, restore=view.restore or finishing_restore, refused_snapshot=refusing)
 
     def _describe_cluster(
         self, statuses: list[HttpStatus], unreachable: list[UnreachableReason], deadline: Deadline
@@ -171,13 +177,13 @@ class HttpRaft(HttpMembershipClient):
             restore=max(restores, key=lambda restore: restore.blocks_writes, default=None),
         )
 
-    def admit(self, address: str, via: Sequence[str]) -> None:
+    def admit(self, address: str, via: Sequence[str], *, accepts_data_loss: bool = False) -> None:
         """Make the node at ``address`` a learner; a voter, if the Raft has no learners."""
         role = "learner" if self.dialect.learners_at_a_time else "voter"
         change = Change(
             what=f"add {address} as a {role}",
             path=MEMBERS,
-            body={"address": address},
+            body={"address": address} | ({"acceptDataLoss": True} if accepts_data_loss else {}),
             done=build_membership_test(lambda members: address in {one.address for one in members}),
         )
         self._apply_change(change, via)
@@ -298,6 +304,9 @@ class HttpRaft(HttpMembershipClient):
     def _read(self, address: str, seconds: float) -> HttpStatus | UnreachableReason:
         """Request and parse the status. Raises ``NotSent``, ``NoReply`` and ``ValueError``."""
         response = self._call("GET", address, STATUS, {}, seconds)
+        refused_snapshot = response.body.get("refusedSnapshot") is True
+        if refused_snapshot and not (response.ok and response.body.get("members")):
+            return UnreachableReason(f"{address} {REFUSED_SNAPSHOT}", refused_snapshot=True)
         if not response.ok:
             refuses = response.status in (*STRANGERS, *UNKNOWN_CALLS)
             return UnreachableReason(
@@ -387,7 +396,8 @@ class HttpStatus(NodeStatus):
     ``groups``: of how many Raft groups the node is a member.
     ``witnesses``: addresses of the members that vote without the data.
     ``checksum``: ``None`` if the service can't compute one.
-    ``can_hold``: whether the service implements ``/raft/hold``."""
+    ``can_hold``: whether the service implements ``/raft/hold``.
+    ``refused_snapshot``: the node couldn't get the sender's data from a peer's snapshot."""
 
     settled: bool = False
     confirmed: bool | None = None
@@ -395,6 +405,7 @@ class HttpStatus(NodeStatus):
     witnesses: tuple[str, ...] = ()
     checksum: Checksum | None = None
     can_hold: bool = False
+    refused_snapshot: bool = False
 
 
 def read_status(address: str, body: Mapping[str, Any]) -> HttpStatus:
@@ -443,18 +454,29 @@ def read_status(address: str, body: Mapping[str, Any]) -> HttpStatus:
         witnesses,
         _checksum(body["checksum"]) if "checksum" in body else None,
         can_hold="hold" in body,
+        refused_snapshot=body.get("refusedSnapshot") is True,
         restore=read_hold(body.get("hold"), address, report),
     )
 
 
 def _checksum(reported: Any) -> Checksum:
+    """Parse a checksum. An invalid one must not hide the rest of the status."""
     if reported is None:
         return Checksum()
     if not isinstance(reported, dict):
-        raise ValueError("`checksum` must be an object or null")
-    since = _number(reported, "since") if "since" in reported else 0
-    format_name = str(reported.get("format") or "")
-    return Checksum(_number(reported, "index"), _text(reported, "value"), format_name, since)
+        return Checksum(problem="`checksum` must be an object or null")
+    index = 0
+    try:
+        index = _number(reported, "index")
+        since = _number(reported, "since") if "since" in reported else 0
+        previous = reported.get("previous") or {}
+        if not isinstance(previous, dict):
+            return Checksum(index, problem="`previous` must be an object")
+        values = {name: _text(previous, name) for name in previous}
+        format_name = str(reported.get("format") or "")
+        return Checksum(index, _text(reported, "value"), format_name, since, values)
+    except ValueError as error:
+        return Checksum(index, problem=str(error))
 
 
 def _members(body: Mapping[str, Any], *, local: bool) -> tuple[RaftMember, ...]:

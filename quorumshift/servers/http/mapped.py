@@ -65,7 +65,7 @@ class MappedRaft(HttpRaft):
         super().__init__(port, access, **options)
         self._api = api
 
-    def admit(self, address: str, via: Sequence[str]) -> None:
+    def admit(self, address: str, via: Sequence[str], *, accepts_data_loss: bool = False) -> None:
         """Add the node at ``address``. If the request uses ``{id}``, the node must be reachable."""
         self._apply_mapped_change("admit", address, via)
 

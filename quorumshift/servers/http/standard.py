@@ -3,11 +3,11 @@ mapping has neither."""
 
 import time
 from collections.abc import Sequence
+from dataclasses import replace
 from http import HTTPStatus
 
 from quorumshift.adapters.connection import CallFailed, Deadline
 from quorumshift.domain.cluster.replica_consistency import (
-    Agreement,
     Comparison,
     build_unknown_comparison,
     build_unsupported_comparison,
@@ -37,7 +37,8 @@ class StandardRaft(HttpRaft):
         statuses, unread = self._read_statuses(addresses)
         # Such a node's release may not know what to do with the log entry.
         if lacking := [status.address for status in statuses if status.checksum is None]:
-            return build_unsupported_comparison(f"{CHECKSUM} is missing on {and_list(lacking)}")
+            result = build_unsupported_comparison(f"{CHECKSUM} is missing on {and_list(lacking)}")
+            return replace(result, lacking=tuple(lacking))
         if unread:
             return compare_checksums({}, unread)
         if problem := self._request_checksums(statuses):
@@ -48,15 +49,14 @@ class StandardRaft(HttpRaft):
             statuses, unread = self._read_statuses(addresses)
             checksums: dict[str, Checksum] = {}
             for status in statuses:
-                if status.checksum and status.checksum.index > earlier:
-                    checksums[status.address] = status.checksum
+                checksum = status.checksum or Checksum()
+                if checksum.index > earlier or (checksum.problem and not checksum.index):
+                    checksums[status.address] = checksum
                 else:
                     unread[status.address] = "has not reported a new checksum"
             result = compare_checksums(checksums, unread)
-            is_complete = not any(reading.unread for reading in result.readings)
-            if (is_complete and result.agreement is not Agreement.UNKNOWN) or (
-                deadline.remaining() <= _POLL_SECONDS
-            ):
+            awaited = {address for reading in result.readings for address in reading.unread}
+            if awaited <= set(result.lacking) or deadline.remaining() <= _POLL_SECONDS:
                 return result
             time.sleep(_POLL_SECONDS)
 

@@ -1,6 +1,7 @@
 """Builds the Go example with one of the mistakes that a team could make."""
 
 import shutil
+from itertools import batched
 
 from tests.servers.examples.programs import HASHICORP, run_go
 
@@ -39,6 +40,32 @@ BUGS = {
         "content := max(0, len(window)-sha256.Size-1); if readErr == io.EOF {\n"
         "_, err := destination.Write(window[:content]); return err }",
     ),
+    "version 1 misreads version 2's snapshots": (
+        "store.go",
+        "err := json.MarshalEncode(encoder, pair{key, found.value});",
+        'err := func() error { if isNew { key = "2:" + key }\n'
+        "return json.MarshalEncode(encoder, pair{key, found.value}) }();",
+        "store.go",
+        "s.set(line.Key, line.Value)",
+        "if isNew && line.Key[0] == '2' { line.Key = line.Key[2:] }\ns.set(line.Key, line.Value)",
+        "store.go",
+        "func newStore()",
+        f"var isNew = {_IS_NEW}\nfunc newStore()",
+    ),
+    "restore bypasses the log": (
+        "quorumshift/recovery.go",
+        "\tif err := m.receive(upload); err != nil {\n\t\treturn nil, err",
+        "var content bytes.Buffer\n"
+        "if err := copyVerified(&content, upload); err != nil { return nil, err",
+        "quorumshift/recovery.go",
+        "\tif err := m.load(); err != nil {\n\t\treturn nil, err",
+        "if err := m.machine.instance.Load().state.Restore(io.NopCloser(&content)); err != nil {\n"
+        "return nil, err",
+        "quorumshift/recovery.go",
+        "\tn.install(m)\n\treturn m, nil\n}\n\nfunc (m *member) receive",
+        "m.raft.BootstrapCluster(raft.Configuration{Servers: []raft.Server{voter(m.id)}}).Error()\n"
+        "n.install(m)\nreturn m, nil\n}\n\nfunc (m *member) receive",
+    ),
     "no snapshots": ("quorumshift/run.go", "GET /raft/snapshot", "GET /raft/later"),
     "version 2 fails as the leader": (
         "api.go",
@@ -50,12 +77,12 @@ BUGS = {
 
 def build_with_bug(bug, folder):
     """Build the program in a copy of the example, and return its path."""
-    name, old, new = BUGS[bug]
     shutil.copytree(HASHICORP, folder, dirs_exist_ok=True)
-    source = (folder / name).read_text()
-    assert old in source
-    source = source.replace(old, new, 1)
-    imports = "".join(f'"{one}"\n' for one in ("os", "strconv") if f"{one}." in new)
-    (folder / name).write_text(source.replace("import (\n", f"import (\n{imports}", 1))
+    for name, old, new in batched(BUGS[bug], 3, strict=True):
+        source = (folder / name).read_text()
+        assert old in source
+        source = source.replace(old, new, 1)
+        imports = "".join(f'"{one}"\n' for one in ("os", "strconv") if f"{one}." in new)
+        (folder / name).write_text(source.replace("import (\n", f"import (\n{imports}", 1))
     run_go("build", "-buildvcs=false", "-o", "node", folder=folder)
     return str(folder / "node")

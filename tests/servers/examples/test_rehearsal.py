@@ -63,6 +63,14 @@ def test_a_write_that_the_snapshot_omits_is_reported_with_exit_code_5(tmp_path, 
     assert (code, result["restore"]["lost"]) == (5, 1), result
 
 
+def test_a_restore_whose_data_never_reaches_the_other_nodes_fails(tmp_path):
+    program = build_with_bug("restore bypasses the log", tmp_path)
+    options = "--config", str(tmp_path / "quorumshift.toml"), "--command", program
+    code, result = rehearse(*options, "--between", "all-lost-restore")
+    assert code != 0
+    assert "do not stop the leader" in str(result), result
+
+
 def test_a_lone_survivor_brings_the_data_back(example):
     """The survivor may lack the last few writes."""
     code, result = rehearse(*example, "--between", "lost-quorum-recover")

@@ -13,8 +13,11 @@ from pathlib import Path
 
 import pytest
 
+from quorumshift.adapters.access import Access
 from quorumshift.adapters.connection import CallFailed
 from quorumshift.adapters.http import post
+from quorumshift.servers.http.control import HttpRaft
+from quorumshift.servers.http.snapshots import HttpSnapshots
 from tests.docs.blocks import ROOT
 from tests.servers.examples.planted import build_with_bug
 from tests.servers.examples.programs import build_hashicorp, build_openraft
@@ -52,6 +55,9 @@ snapshot_days = 30
         ("survive_disasters", "hashicorp", "rolling"),
         ("keep_the_last_good_copy", "snapshot omits a key", "codedeploy"),
         ("reject_a_bad_leader", "version 2 fails as the leader", "codedeploy"),
+        ("roll_back_late", "hashicorp", "codedeploy"),
+        ("protect_the_rollback", "version 1 misreads version 2's snapshots", "codedeploy"),
+        ("free_a_stranded_rollback", "version 1 misreads version 2's snapshots", "codedeploy"),
         ("require_snapshots", "no snapshots", "codedeploy"),
     ],
 )
@@ -171,6 +177,68 @@ def reject_a_bad_leader(account, terminal):
     assert "blue stops 7 min after the last step" in output
     assert "test requests fail while the new version leads" in output
     assert service.get("first") == "paid"
+
+
+def stop_after_the_handover(service, terminal, options=""):
+    """Deploy version 2, compact its log so that the old tasks need a snapshot, and stop it."""
+    old = {task.address for task in service.list_running()}
+    terminal.run(f"quorumshift deploy --image v2 --yes --no-wait {options}")
+
+    def has_only_new_voters():
+        addresses = [task.address for task in service.list_running()]
+        view = HttpRaft(8081).observe(addresses)
+        return view.members and old.isdisjoint(member.address for member in view.members)
+
+    wait_until(has_only_new_voters, "the last old voter to leave")
+    for number in range(40):
+        service.put("large", f"{number:x<1000000}")
+    service.put("second")
+    terminal.run("quorumshift snapshot --save")
+    terminal.run("quorumshift stop --no-wait")
+    return old
+
+
+def roll_back_late(account, terminal):
+    terminal.edit_configuration({"deployment.termination_wait_minutes": 120})
+    service = install(account, terminal)
+    service.put("first")
+    old = stop_after_the_handover(service, terminal)
+    terminal.run("quorumshift watch", ROLLED_BACK)
+    service.wait_until_whole()
+    snapshots = HttpSnapshots(HttpRaft(8081), 8081, Access())
+    for address in old:
+        content = b"".join(snapshots.snapshot(address, 60))
+        assert b"/first" in content
+        assert b"/second" in content
+    assert "Data matches on 3 members" in terminal.run("quorumshift verify")
+
+
+def protect_the_rollback(account, terminal):
+    service = install(account, terminal)
+    service.put("first")
+    with service.writing():
+        output = terminal.run("quorumshift deploy --image v2 --yes", ROLLED_BACK)
+    assert "old version can't read the new version's snapshots" in output
+    assert "deploy with --irreversible" in output
+    assert service.get("first") == "paid"
+    terminal.run("quorumshift deploy --image v2 --yes --irreversible")
+    assert service.get("first") == "paid"
+
+
+def free_a_stranded_rollback(account, terminal):
+    """Follow the advice of `status` and of the runbook."""
+    terminal.edit_configuration({"deployment.termination_wait_minutes": 120})
+    service = install(account, terminal)
+    service.put("first")
+    stop_after_the_handover(service, terminal, "--accept-data-loss")
+    service.wait_for_alert("refused the leader's snapshot.*--replace and --accept-data-loss")
+    assert "--replace and --accept-data-loss" in terminal.run("quorumshift status || true")
+    assert service.get("first") == "paid"
+
+    location = terminal.run_for_json("quorumshift snapshot --save")[0]["snapshot"]["location"]
+    terminal.run("quorumshift deploy --image v2 --replace --accept-data-loss --irreversible --yes")
+    terminal.run(f"quorumshift recover --snapshot {location} --overwrite --confirm orders")
+    assert (service.get("first"), service.get("second")) == ("paid", "paid")
 
 
 def require_snapshots(account, terminal):

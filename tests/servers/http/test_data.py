@@ -13,6 +13,7 @@ from quorumshift.domain.cluster.replica_consistency import Agreement
 from quorumshift.domain.cluster.unfinished_restore import Fence
 from quorumshift.domain.errors import SnapshotFailed, Transient
 from quorumshift.servers.http.checksums import Checksum, compare_checksums
+from quorumshift.servers.http.control import read_status
 from quorumshift.servers.http.snapshots import INDEX_HEADER, HttpSnapshots
 from quorumshift.servers.http.standard import StandardRaft
 from tests.servers.http.contract import validate_request, validate_response
@@ -33,6 +34,7 @@ class Cluster(StandardRaft):
         shared |= {"members": members, "membersCommitted": True, "checksum": None, "hold": None}
         self.statuses = {address: {"id": address, **shared} for address in addresses}
         self.states = dict.fromkeys(addresses, "same")
+        self.reports_next = {}
         self.entries = 0
 
     def _call(self, method, address, path, body, seconds):
@@ -40,22 +42,31 @@ class Cluster(StandardRaft):
         if address not in self.statuses:
             raise NotSent("connection refused")
         if path == "/raft/status":
-            validate_response(method, path, 200, self.statuses[address])
-            return JsonResponse(200, self.statuses[address])
+            code = 503 if "error" in self.statuses[address] else 200
+            validate_response(method, path, code, self.statuses[address])
+            return JsonResponse(code, self.statuses[address])
         if path == "/raft/hold":
             self.statuses[address]["hold"] = body
             return JsonResponse(204, {})
         self.entries += 1
         for node, value in self.states.items():
             self.statuses[node]["checksum"] = {"index": 9 + self.entries, "value": value}
+        for node, checksum in self.reports_next.items():
+            self.statuses[node]["checksum"] = checksum
         return JsonResponse(204, {})
 
 
-def test_equal_checksums_agree_and_a_different_one_is_outvoted():
+def test_equal_checksums_agree_and_a_different_one_does_not():
     cluster = Cluster()
     assert cluster.compare(ADDRESSES).agreement is Agreement.AGREE
     cluster.states[C] = "other"
     comparison = cluster.compare(ADDRESSES)
+    assert (comparison.separates(A, B), comparison.separates(A, C)) == (False, True)
+
+
+def test_a_later_copy_is_outvoted():
+    whole = Checksum(9, "whole")
+    comparison = compare_checksums({A: whole, B: whole, C: Checksum(9, "less", since=5)}, {})
     assert [comparison.can_spare(address) for address in ADDRESSES] == [False, False, True]
 
 
@@ -90,12 +101,77 @@ def test_only_checksums_of_one_format_are_compared(value, agreement):
     assert compare_checksums(checksums, {}).agreement is agreement
 
 
-def test_later_copies_do_not_outvote_the_oldest():
-    copied = Checksum(9, "lacks a key", since=5)
+@pytest.mark.parametrize(
+    ("previous", "own", "agreement"),
+    [
+        ("same", "new", Agreement.AGREE),
+        ("other", "new", Agreement.DIFFER),
+        ("same", "other", Agreement.DIFFER),
+    ],
+)
+def test_two_releases_are_compared_in_each_format_that_they_share(previous, own, agreement):
+    reported = {"index": 9, "format": "v2", "value": own, "previous": {"": previous}}
+    checksums = {
+        A: Checksum(9, "same"),
+        B: Checksum(9, "new", "v2", previous={"": "same"}),
+        C: read_status(C, Cluster().statuses[C] | {"checksum": reported}).checksum,
+    }
+    assert compare_checksums(checksums, {}).agreement is agreement
+
+
+@pytest.mark.parametrize(
+    "reported",
+    [
+        "text",
+        {"value": "same"},
+        {"index": 10, "value": ""},
+        {"index": 10, "value": "x" * 161},
+        {"index": 10, "value": "same", "since": -1},
+        {"index": 10, "value": "same", "previous": ["1"]},
+        {"index": 10, "value": "same", "previous": {"1": 7}},
+    ],
+)
+def test_an_invalid_checksum_counts_as_unread_and_hides_no_status(reported, monkeypatch):
+    monkeypatch.setattr(f"{__name__}.validate_response", lambda *_: None)
+    cluster = Cluster()
+    del cluster.states[C]
+    cluster.statuses[C]["checksum"] = reported
+    assert set(cluster.observe(ADDRESSES).reports) == {*ADDRESSES}
+    cluster.statuses[C]["checksum"], cluster.reports_next = None, {C: reported}
+    comparison = cluster.compare(ADDRESSES)
+    assert (comparison.agreement, comparison.spare) == (Agreement.UNKNOWN, (C,))
+    assert f"{C} reported an invalid checksum" in comparison.sentence
+
+
+def test_a_release_whose_checksums_are_all_invalid_is_not_compared():
+    comparison = compare_checksums(dict.fromkeys(ADDRESSES, Checksum(9, problem="empty")), {})
+    assert (comparison.agreement, comparison.lacking) == (Agreement.UNSUPPORTED, ADDRESSES)
+
+
+def test_an_invalid_checksum_hides_no_difference_between_the_others():
+    checksums = {A: Checksum(9, "one"), B: Checksum(9, "other"), C: Checksum(9, problem="empty")}
+    comparison = compare_checksums(checksums, {})
+    assert (comparison.agreement, comparison.spare) == (Agreement.DIFFER, ())
+
+
+@pytest.mark.parametrize("has_status", [False, True])
+def test_a_node_reports_that_it_refused_a_snapshot(has_status):
+    cluster = Cluster()
+    cluster.statuses[C] = (cluster.statuses[C] if has_status else {"error": "no data"}) | {
+        "refusedSnapshot": True
+    }
+    view = cluster.observe(ADDRESSES)
+    assert (view.refused_snapshot, C in view.reports) == ((C,), has_status)
+
+
+@pytest.mark.parametrize("since", [5, 0], ids=["later", "tied or not reported"])
+def test_newcomers_do_not_outvote_the_oldest_copy(since):
+    copied = Checksum(9, "lacks a key", since=since)
     comparison = compare_checksums({A: Checksum(9, "whole"), B: copied, C: copied}, {})
     assert comparison.agreement is Agreement.DIFFER
     assert not any(map(comparison.can_spare, ADDRESSES))
     assert not comparison.outvotes(A)
+    assert "replace" not in comparison.sentence
 
 
 def test_a_mark_ends_with_the_leaders_term():

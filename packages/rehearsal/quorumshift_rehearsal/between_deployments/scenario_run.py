@@ -2,12 +2,18 @@
 
 import functools
 import itertools
+import json
 import math
 import time
 
 from awsstage.core.limits import LoadAwareTimeout
 from awsstage.ecs.engine import EcsEngine
+from quorumshift.adapters.aws.functions import invoke_function
 from quorumshift.domain.cluster.observation import RaftRole
+from quorumshift.domain.cluster.replica_consistency import Agreement
+from quorumshift.domain.cluster.state import COMPARE, parse_cluster_state
+from quorumshift.domain.handover.bad_copies import COPIES_DIFFER
+from quorumshift.states import OBSERVE
 from quorumshift_rehearsal.between_deployments.scenarios import Scenario
 from quorumshift_rehearsal.between_deployments.service_state import (
     ExpectedState,
@@ -15,7 +21,7 @@ from quorumshift_rehearsal.between_deployments.service_state import (
     Task,
 )
 from quorumshift_rehearsal.between_deployments.triggers import Triggers
-from quorumshift_rehearsal.deploying.execution import list_active_executions
+from quorumshift_rehearsal.deploying.execution import list_active_executions, machine_arn
 from quorumshift_rehearsal.deploying.modes import RehearsalMode
 from quorumshift_rehearsal.load import LoadResult, Second
 from quorumshift_rehearsal.observer import Observer, VotersAt
@@ -56,6 +62,8 @@ class ScenarioRun:
         self._timeout = LoadAwareTimeout(0)
         self._reached_at: float | None = None
         self._mismatch = ""
+        self._bad_copy = ""
+        self._names = service.configuration.names
 
     def start(self) -> None:
         """Wait for the voters to be locked if there's a guard, then trigger the scenario and start
@@ -115,14 +123,35 @@ class ScenarioRun:
             self._mismatch = "the replacement is still in progress"
         if self._mismatch:
             self._reached_at = None
-            return self._timeout.is_over()
+            self._bad_copy = self._find_bad_copy()
+            return bool(self._bad_copy) or self._timeout.is_over()
         self._reached_at = self._reached_at or now
         return now - self._reached_at > MIN_STABLE_SECONDS
+
+    def _find_bad_copy(self) -> str:
+        """Return why a handover has given up, if a new node didn't get the leader's data."""
+        client = self._world.client("stepfunctions")
+        failed = client.list_executions(
+            stateMachineArn=machine_arn(self._handover_machine), statusFilter="FAILED"
+        )["executions"]
+        ends = (client.describe_execution(executionArn=one["executionArn"]) for one in failed)
+        return next((end["cause"] for end in ends if end.get("error") == COPIES_DIFFER), "")
+
+    def _compare_copies(self) -> str:
+        """Return how the voters' copies of the data differ in the end, if they do."""
+        if not self._guarded or self._reached_at is None:
+            return ""
+        request = json.dumps({COMPARE: True})
+        state = invoke_function(self._world.client("lambda"), self._names, OBSERVE, request)
+        copies = parse_cluster_state(state).copies
+        return copies.sentence if copies and copies.agreement is Agreement.DIFFER else ""
 
     def outcome(self) -> tuple[Outcome, str]:
         """Return ``SETTLED``, or ``FAILED`` with the reasons. This stops the observer."""
         problems = []
-        if self._reached_at is None:
+        if difference := self._bad_copy or self._compare_copies():
+            problems.append(difference)
+        elif self._reached_at is None:
             problems.append(
                 f"the cluster did not reach the expected state ({self._scenario.end}) within "
                 f"{self._timeout_minutes} simulated minutes: {self._mismatch}"

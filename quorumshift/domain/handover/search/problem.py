@@ -86,6 +86,8 @@ class Problem:
     """Whether a leaving task stops as soon as it is not locked, as green's do in a rollback."""
     locks_green: bool = True
     """Whether a green node is locked for as long as it votes, so that a rollback stops no voter."""
+    blue_admits: bool = False
+    """Whether a green leader that must leave adds no voter while a blue voter could lead."""
 
 
 class Move(StrEnum):

@@ -19,6 +19,8 @@ edge is one operation that leads to another state. There is no edge for what may
   voters or less tolerance stay than the policy requires. The last leader that cannot transfer
   leadership has to stop all the same.
 - A node is admitted while a voter is unhealthy, if the Raft refuses that.
+- A green leader adds a voter in a rollback, although a blue voter could take the leadership
+  (``Problem.blue_admits``). The node might get its data from the release that has failed.
 - A step is done that was refused for long, while the same nodes vote as then.
 - The leader is removed, or a healthy voter while an unhealthy one may leave instead.
 - A member is removed under a leader of limited capabilities, or leadership moves to such a node,
@@ -398,22 +400,30 @@ class Space(Layout):
         leader = groups[leader_index]
         cost = self._compute_change_cost(leader, votes)
         refusals_apply = voter_bits == self._refusal_voter_bits
+        successors = [
+            index
+            for index, group in enumerate(groups)
+            if voter_bits >> self.voters_at[index] & COUNT_MASK
+            and not (refusals_apply and StepKind.TRANSFER in group.refused)
+            and self._may_transfer_to(group, leader)
+        ]
+        must_transfer = (
+            self.problem.blue_admits
+            and leader.colour is Colour.GREEN
+            and any(groups[index].colour is Colour.BLUE for index in successors)
+        )
         for index, group in enumerate(groups):
             voter_count = voter_bits >> self.voters_at[index] & COUNT_MASK
             one_voter = 1 << self.voters_at[index]
             refused = group.refused if refusals_apply else ()
             first_step = StepKind.PROMOTE if group.learner else StepKind.ADMIT
             may_promote = first_step not in refused and self._may_promote(group, leader, votes)
-            if group.goal and voter_count < group.size and may_promote:
+            if group.goal and voter_count < group.size and may_promote and not must_transfer:
                 entry_cost = self._compute_entry_cost(voter_bits + one_voter, votes, min_tolerance)
                 if entry_cost is not None:
                     move = Move.PROMOTE if group.learner or self.problem.learners else Move.JOIN
                     yield move, index, plain + one_voter, cost + entry_cost
-            if (
-                voter_count
-                and StepKind.TRANSFER not in refused
-                and self._may_transfer_to(group, leader)
-            ):
+            if index in successors:
                 with_new_leader = plain + ((index - leader_index) << self.leader_at)
                 yield Move.TRANSFER, index, with_new_leader, _compute_transfer_cost(votes)
             if StepKind.REMOVE in refused:

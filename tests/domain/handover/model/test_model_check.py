@@ -27,9 +27,10 @@ from tests.domain.handover.model.starts import (
     sample_starts,
 )
 from tests.domain.handover.model.worlds import BLUE, GREEN, VOTER, InvariantViolation, Nodes, Rules
-from tests.domain.strategies import LACKING, NEITHER, NO_LEARNERS, NO_TRANSFER
+from tests.domain.strategies import ETCD, LACKING, NEITHER, NO_LEARNERS, NO_TRANSFER
 
 STRICT = Policy()
+OWN_SNAPSHOTS = replace(ETCD, name="http", has_own_snapshots=True)
 INFERRED = Policy(allow_inferred=True)
 OLD_BLUE, OLD_GREEN, ALL_OLD = frozenset({BLUE}), frozenset({GREEN}), frozenset({BLUE, GREEN})
 """The colours whose nodes have limited capabilities."""
@@ -113,6 +114,18 @@ SETS |= {
     "three, no transfer, a fault": (
         Rules((3, 3), 3, Policy(tolerance=0), NO_TRANSFER, faults=1),
         build_normal_start(3, 3),
+    ),
+    "three, the team's own snapshots, a fault": (
+        Rules((3, 3), 3, STRICT, OWN_SNAPSHOTS, faults=1),
+        build_normal_start(3, 3),
+    ),
+    "three, the team's own snapshots, a step is refused for good": (
+        Rules((3, 3), 3, STRICT, OWN_SNAPSHOTS, faults=1, refusing=True, last=True),
+        build_normal_start(3, 3),
+    ),
+    "five, the team's own snapshots, some faults": (
+        Rules((5, 5), 5, STRICT, OWN_SNAPSHOTS, faults=1, one_in=6),
+        build_normal_start(5, 5),
     ),
     "four, neither, some faults": (
         Rules((4, 4), 4, STRICT, NEITHER, faults=1, one_in=8),
