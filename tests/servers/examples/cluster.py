@@ -5,6 +5,7 @@ import contextlib
 import http.client
 import json
 import os
+import resource
 import signal
 import subprocess
 import time
@@ -105,6 +106,10 @@ class ExampleBench:
 
     def thaw(self, address: str) -> None:
         self._processes[address].send_signal(signal.SIGCONT)
+
+    def limit_file_size(self, address: str, size: int) -> None:
+        """Make the node's writes fail beyond this size, as on a full disk."""
+        resource.prlimit(self._processes[address].pid, resource.RLIMIT_FSIZE, (size, size))
 
     def terminate(self, address: str) -> None:
         self._processes[address].terminate()

@@ -125,6 +125,13 @@ def test_idle_node_stops_a_test_that_outgrows_its_memory(
         assert cluster.try_restore(node, small)[0] == 200
 
 
+def test_full_disk_is_not_blamed_on_the_release(cluster: ExampleBench) -> None:
+    leader, node = cluster.leader(), cluster.spare(0)
+    assert cluster.write("large", "x" * 2**22, leader)
+    cluster.limit_file_size(node, 2**20)
+    assert cluster.try_restore(node, cluster.back_up(leader)[0])[0] == 413
+
+
 def test_failing_checksum_prevents_neither_a_backup_nor_a_join(
     cluster: ExampleBench, boot: Boot
 ) -> None:

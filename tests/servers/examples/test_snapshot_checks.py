@@ -9,7 +9,7 @@ from http.client import HTTPConnection
 import pytest
 
 from tests.servers.bench import until
-from tests.servers.examples.cluster import TEST_RESTORE, ExampleBench
+from tests.servers.examples.cluster import BOOTSTRAP_PORT, TEST_RESTORE, ExampleBench
 from tests.servers.http.cluster import PORT, start_json_server
 from tests.servers.http.contract import validate_response
 from tests.servers.member_ids import list_followers
@@ -81,6 +81,14 @@ def test_one_test_runs_at_a_time_until_its_caller_hangs_up(bench: ExampleBench) 
         assert bench.try_restore(spare, b"")[0] == 409
         assert not bench.describe(spare)["data"]
     until(bench, "the test's end", lambda: bench.try_restore(spare, b"")[0] == 400)
+
+
+def test_node_that_is_receiving_a_restore_runs_no_test(bench: ExampleBench) -> None:
+    spare = bench.spare(0)
+    with bench.connect(spare, BOOTSTRAP_PORT) as connection:
+        connection.request("POST", "/restore", b"x", {"Content-Length": "100"})
+        until(bench, "the upload", lambda: bench.describe(spare)["data"])
+        assert bench.try_restore(spare, b"")[0] == 409
 
 
 def test_node_is_admitted_during_a_test(bench: ExampleBench) -> None:
