@@ -16,9 +16,9 @@ TOOLS = ROOT / ".tools"
 """Build output stays out of ``examples/``, because the wheel includes that whole folder."""
 
 
-def run_cargo(*arguments):
+def run_cargo(*arguments, folder=OPENRAFT):
     environment = {**os.environ, "CARGO_TARGET_DIR": str(TOOLS / "cargo")}
-    subprocess.run(["cargo", *arguments], cwd=OPENRAFT, env=environment, check=True)
+    subprocess.run(["cargo", *arguments], cwd=folder, env=environment, check=True)
 
 
 def run_go(*arguments, folder=HASHICORP):
@@ -30,6 +30,26 @@ def run_go(*arguments, folder=HASHICORP):
 def build_openraft():
     run_cargo("build", "--locked")
     return str(TOOLS / "cargo" / "debug" / "kv")
+
+
+def build_rust_variant(name, example=OPENRAFT, main=None):
+    """Build a copy of an example, optionally with another ``main.rs``. Cargo identifies a crate by
+    its name and its relative path, so both change, or the copies would replace each other."""
+    folder = TOOLS / name
+    shutil.rmtree(folder, ignore_errors=True)
+    shutil.copytree(example, folder, ignore=shutil.ignore_patterns("target"))
+    (folder / "quorumshift").rename(folder / f"{name}-package")
+    manifest = (folder / "Cargo.toml").read_text().replace('"kv"', f'"{name}"')
+    (folder / "Cargo.toml").write_text(manifest.replace('"quorumshift"', f'"{name}-package"'))
+    if main:
+        shutil.copy2(main, folder / "src" / "main.rs")
+    run_cargo("build", folder=folder)
+    return str(TOOLS / "cargo" / "debug" / name)
+
+
+@functools.cache
+def build_faulty_openraft():
+    return build_rust_variant("kv-faulty", main=Path(__file__).with_name("openraft_faulty.rs"))
 
 
 @functools.cache

@@ -203,20 +203,43 @@ def test_a_bootstrapped_node_keeps_its_member_list_through_the_first_election(tm
 
 
 def test_no_node_needs_memory_for_a_second_copy_of_the_state(tmp_path):
-    """The first node restores and sends the state. The second joins it, is removed, and then
-    restores the state over its own."""
+    """The first node restores and sends the state. The second tests it, joins the first, is
+    removed, and then restores the state over its own."""
     snapshot = build_snapshot(1000, b"x" * 100_000)
     with contextlib.closing(MeasuredBench(tmp_path, 1)) as bench:
         first, second = bench.voters[0], bench.spare(0)
         bench.start({first: (), second: ()})
         assert bench.restore(first, snapshot) == 202
         assert len(bench.download_snapshot(first)[0]) == len(snapshot)
+        assert bench.try_restore(second, snapshot)[0] == 200
         bench.add_voter(second)
         bench.remove(second)
         until(bench, "its notice", lambda: not bench.describe(second)["data"])
         assert bench.restore(second, snapshot) == 202
         for address in (first, second):
             assert len(snapshot) < bench.read_peak_bytes(address) < 1.5 * len(snapshot)
+
+
+def test_a_restored_log_is_purged_replicated_and_restarted_at_its_huge_index(tmp_path):
+    with contextlib.closing(OpenraftBench(tmp_path, 1)) as bench:
+        first, second = bench.voters[0], bench.spare(0)
+        bench.start({first: (), second: ()})
+        assert bench.restore(first, build_snapshot(1, b"paid")) == 202
+        bench.add_voter(second)
+        bench.remove(second)
+        for number in range(72):  # more than the log keeps
+            write_megabyte(bench, first, f"key-{number % 2}")
+        bench.add_voter(second)
+        assert count_installed_snapshots(bench, second) == 2
+        before = bench.status(second)
+        bench.crash(first)
+        until(bench, "its restart", lambda: bench.restart_alone(second).status == 202)
+
+        assert bench.write("key", "1", second)
+        assert bench.read("0", second) == "paid"
+        after = bench.status(second)
+        assert 10**15 < before["lastIndex"] < after["lastIndex"] < before["lastIndex"] + 10
+        assert before["lastTerm"] < after["lastTerm"]
 
 
 def test_a_node_that_restarted_alone_keeps_its_data_when_the_old_majority_returns(tmp_path):

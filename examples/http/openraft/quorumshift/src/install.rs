@@ -61,6 +61,7 @@ pub async fn delay_retry<M: StateMachine>(
     if !member.admission().is_waiting(leader) {
         return Ok(());
     }
+    eprintln!("Delaying the leader's next snapshot, because this node refused the previous one");
     while member.admission().is_waiting(leader) {
         sleep(Duration::from_millis(100)).await;
     }

@@ -1,8 +1,8 @@
-"""Tests how the Go package treats faulty snapshot code, and nodes with the package of 0.12.0."""
+"""Tests how each package treats faulty snapshot code, and nodes with the package of 0.12.0."""
 
 import contextlib
+import functools
 import hashlib
-import json
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -11,22 +11,37 @@ import pytest
 from quorumshift.servers.http.control import read_status
 from tests.releases.checkout import check_out
 from tests.servers.bench import until
-from tests.servers.examples.cluster import ExampleBench
-from tests.servers.examples.programs import build_go_service, run_go
+from tests.servers.examples.cluster import TEST_RESTORE, ExampleBench
+from tests.servers.examples.programs import (
+    build_faulty_openraft,
+    build_go_service,
+    build_rust_variant,
+    run_go,
+)
 from tests.servers.http.cluster import PORT, start_json_server
 from tests.servers.http.contract import validate_response
 from tests.servers.member_ids import list_followers
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 RELEASE_0_12_0 = "4acc0f469"
 type Boot = Callable[[str], str]
+FAULTY = {
+    "hashicorp": functools.partial(build_go_service, "faulty", extends_example=True),
+    "openraft": build_faulty_openraft,
+}
+on_hashicorp = pytest.mark.parametrize("example", ["hashicorp"], indirect=True)
+on_openraft = pytest.mark.parametrize("example", ["openraft"], indirect=True)
+
+
+@pytest.fixture(params=FAULTY)
+def example(request: pytest.FixtureRequest) -> str:
+    return request.param
 
 
 @pytest.fixture
-def cluster(tmp_path: Path) -> Iterator[ExampleBench]:
+def cluster(example: str, tmp_path: Path) -> Iterator[ExampleBench]:
     """Return healthy voters that have the key which a lossy release loses, and a short log."""
-    program = build_go_service("faulty", extends_example=True)
-    with contextlib.closing(ExampleBench(tmp_path, program)) as bench:
+    with contextlib.closing(ExampleBench(tmp_path, FAULTY[example]())) as bench:
         bench.found()
         assert bench.write("order", "paid", bench.leader())
         bench.compact_log()
@@ -46,10 +61,11 @@ def boot(cluster: ExampleBench, monkeypatch: pytest.MonkeyPatch) -> Boot:
     return start
 
 
-@pytest.fixture(scope="module")
-def old_program(tmp_path_factory: pytest.TempPathFactory) -> str:
-    release = check_out(RELEASE_0_12_0, tmp_path_factory.mktemp("release"))
-    folder = release / "examples" / "http" / "hashicorp"
+@pytest.fixture
+def old_program(example: str, tmp_path: Path) -> str:
+    folder = check_out(RELEASE_0_12_0, tmp_path) / "examples" / "http" / example
+    if example == "openraft":
+        return build_rust_variant("kv-0-12", folder)
     run_go("build", "-buildvcs=false", "-o", "node", folder=folder)
     return str(folder / "node")
 
@@ -113,15 +129,17 @@ def test_failure_names_its_stage_and_only_the_log_quotes_the_error(
 def test_idle_node_stops_a_test_that_outgrows_its_memory(
     cluster: ExampleBench, boot: Boot, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    lines = (json.dumps({"key": str(key), "value": "x" * 2**16}) for key in range(1600))
-    state, metadata = "".join(lines).encode(), cluster.spare(20)
-    small, _ = cluster.back_up(cluster.leader())
+    leader, metadata = cluster.leader(), cluster.spare(20)
+    small, _ = cluster.back_up(leader)
+    for number in range(100):
+        assert cluster.write(f"key-{number}", "x" * 2**20, leader)
+    large, _ = cluster.back_up(leader)
     server = start_json_server(metadata, lambda *_: (200, {"Limits": {"Memory": 64}}))
     with server, contextlib.ExitStack() as exits:
         exits.callback(server.shutdown)
         monkeypatch.setenv("ECS_CONTAINER_METADATA_URI_V4", f"http://{metadata}:{PORT}")
         node = boot("")
-        assert cluster.try_restore(node, state + hashlib.sha256(state).digest())[0] == 413
+        assert cluster.try_restore(node, large)[0] == 413
         assert cluster.try_restore(node, small)[0] == 200
 
 
@@ -132,6 +150,7 @@ def test_full_disk_is_not_blamed_on_the_release(cluster: ExampleBench) -> None:
     assert cluster.try_restore(node, cluster.back_up(leader)[0])[0] == 413
 
 
+@on_hashicorp
 def test_failing_checksum_prevents_neither_a_backup_nor_a_join(
     cluster: ExampleBench, boot: Boot
 ) -> None:
@@ -140,10 +159,44 @@ def test_failing_checksum_prevents_neither_a_backup_nor_a_join(
     assert (b"paid" in snapshot, checksums) == (True, None)
 
 
-def test_odd_checksum_is_hashed_and_any_other_is_reported_as_it_is(cluster: ExampleBench) -> None:
-    """The service's checksum is the key's value, with a byte that isn't UTF-8 for each ``?``."""
+@on_openraft
+def test_node_whose_checksum_panics_refuses_a_snapshot_but_can_be_backed_up(
+    cluster: ExampleBench, boot: Boot
+) -> None:
+    """The leader's checksum didn't panic, so the loaded state may be damaged."""
+    leader, node = cluster.leader(), boot("checksum")
+    admit(cluster, leader, node)
+    wait_for_refusal(cluster, node)
+    admit(cluster, leader, node, acceptDataLoss=True)
+    wait_until_caught_up(cluster, node, leader)
+    snapshot, checksums = cluster.back_up(node)
+    assert (b"paid" in snapshot, checksums) == (True, None)
+
+
+@on_openraft
+@pytest.mark.parametrize("event", ["hang-up", "admission"])
+def test_load_stops_when_the_caller_hangs_up_or_the_node_needs_its_memory(
+    cluster: ExampleBench, boot: Boot, event: str
+) -> None:
+    leader, node = cluster.leader(), boot("endless-first-load")
+    snapshot, _ = cluster.back_up(leader)
+    with cluster.connect(node, PORT) as connection:
+        connection.request("POST", TEST_RESTORE, snapshot)
+        until(cluster, "the load", lambda: "loading a snapshot" in cluster.read_log(node))
+        if event == "admission":
+            cluster.add_voter(node)
+            assert connection.getresponse().status == 409
+    until(cluster, "its end", lambda: "the load was cancelled" in cluster.read_log(node))
+    assert cluster.try_restore(node, snapshot)[0] == 200
+
+
+def test_odd_checksum_is_hashed_and_any_other_is_reported_as_it_is(
+    cluster: ExampleBench, example: str
+) -> None:
+    """The service's checksum is the key's value. In Go, each ``?`` is a byte that isn't UTF-8."""
     leader = cluster.leader()
-    for value, is_odd in [("", True), ("x" * 161, True), ("?", True), ("é\n" * 80, False)]:
+    cases = [("", True), ("x" * 161, True), ("?", example == "hashicorp"), ("é\n" * 80, False)]
+    for value, is_odd in cases:
         assert cluster.write("checksum", value, leader)
         (reported,) = cluster.compute_checksums(leader, (leader,))
         digest = hashlib.sha256(value.encode().replace(b"?", b"\xff")).hexdigest()
@@ -151,6 +204,7 @@ def test_odd_checksum_is_hashed_and_any_other_is_reported_as_it_is(cluster: Exam
         read_status(leader, cluster.status(leader))
 
 
+@on_hashicorp
 def test_error_that_is_not_utf_8_is_still_a_whole_document(
     cluster: ExampleBench, boot: Boot
 ) -> None:
@@ -175,16 +229,17 @@ def test_new_format_is_compared_through_the_previous_one(cluster: ExampleBench, 
 
 @pytest.mark.parametrize("fault", ["lossy-reader", "load"])
 def test_empty_node_refuses_a_snapshot_once_and_gets_no_vote(
-    cluster: ExampleBench, boot: Boot, fault: str
+    cluster: ExampleBench, example: str, boot: Boot, fault: str
 ) -> None:
     leader, node = cluster.leader(), boot(fault)
     admit(cluster, leader, node)
-    until(cluster, "retries", lambda: cluster.read_log(node).count("[ERROR]") >= 4)
+    retry, count = ("[ERROR]", 4) if example == "hashicorp" else ("Delaying the leader's next", 1)
+    until(cluster, "retries", lambda: cluster.read_log(node).count(retry) >= count)
     assert cluster.read_log(node).count("loading a snapshot") == 1
     response = cluster.ask(node, "GET", "/raft/status")
     assert (response.status, response.body["refusedSnapshot"]) == (503, True)
     validate_response("GET", "/raft/status", 503, response.body)
-    learner = cluster.status(leader)["members"][-1]["id"]
+    (learner,) = (one["id"] for one in cluster.status(leader)["members"] if one["address"] == node)
     assert cluster.ask(leader, "POST", f"/raft/members/{learner}/promote").status == 503
 
 
@@ -201,6 +256,7 @@ def test_new_leader_sends_its_own_snapshot_and_a_good_leader_heals_the_refusal(
     assert count_copies(cluster, good, node) == 1
 
 
+@on_hashicorp
 def test_leader_that_cannot_save_sends_the_snapshot_that_it_joined_from(
     cluster: ExampleBench, boot: Boot
 ) -> None:
@@ -223,16 +279,20 @@ def refuse_with_data(cluster: ExampleBench, boot: Boot) -> tuple[str, str, str]:
 
 
 def test_node_with_data_keeps_it_and_catches_up_from_a_good_leaders_log(
-    cluster: ExampleBench, boot: Boot
+    cluster: ExampleBench, example: str, boot: Boot
 ) -> None:
+    """In Rust, the member counts as removed until it has a member list that includes it."""
     old, good, _ = refuse_with_data(cluster, boot)
-    assert cluster.ask(old, "GET", "/raft/status").status == 200
-    assert b"paid" in cluster.download_snapshot(old)[0]
+    if example == "hashicorp":
+        assert cluster.ask(old, "GET", "/raft/status").status == 200
+        assert b"paid" in cluster.download_snapshot(old)[0]
     cluster.make_leader(good)
     wait_until_caught_up(cluster, old, good)
     assert count_copies(cluster, good, old) == 1
+    assert cluster.status(old)["checksum"]["since"] == 0
 
 
+@on_hashicorp
 def test_node_that_refused_a_snapshot_restarts_alone_with_its_own_data(
     cluster: ExampleBench, boot: Boot
 ) -> None:
@@ -276,6 +336,7 @@ def test_nodes_of_0_12_0_join_lead_and_exchange_backups(
     lead_with(cluster, old)
     old_backup, checksums = cluster.back_up(old)
     assert checksums is None
+    assert cluster.ask(old, "POST", TEST_RESTORE).status == 404
     cluster.add_voter(new, (old,))
     assert count_copies(cluster, old, current, new) == 1
 
@@ -292,6 +353,7 @@ def test_nodes_of_0_12_0_join_lead_and_exchange_backups(
         assert b"paid" in cluster.download_snapshot(joiner)[0]
 
 
+@on_hashicorp
 def test_restored_cluster_takes_snapshots_after_compacting_its_whole_log(
     cluster: ExampleBench,
 ) -> None:
