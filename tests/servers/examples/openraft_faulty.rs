@@ -1,5 +1,5 @@
 //! Replaces the example's `main.rs`. It has the same store, with the faults that the words in
-//! `FAULTS` name. On the simulated ECS, the image's tag names them, with dots between the words.
+//! `FAULTS` name.
 
 mod store;
 
@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, Weak};
 use std::{env, thread, time::Duration};
 
-use axum::{Json, Router, extract::Path, routing::get};
+use axum::extract::{DefaultBodyLimit, Path};
+use axum::{Json, Router, routing::get};
 use quorumshift::{Cluster, Error, Server, StateMachine, Unavailable};
 use serde::{Deserialize, Serialize};
 
@@ -25,8 +26,7 @@ struct Faulty<const NEW_FORMAT: bool> {
 }
 
 fn has(fault: &str) -> bool {
-    let mut lists = ["FAULTS", "QUORUMSHIFT_IMAGE_VERSION"].into_iter().flat_map(env::var);
-    lists.any(|list| list.split([' ', '.']).any(|word| word == fault))
+    env::var("FAULTS").is_ok_and(|faults| faults.split(' ').any(|word| word == fault))
 }
 
 fn lose_order_if(fault: &str, mut store: Store) -> Store {
@@ -79,7 +79,7 @@ impl<const NEW_FORMAT: bool> StateMachine for Faulty<NEW_FORMAT> {
 
     fn old_checksums(&self) -> Vec<(&'static str, String)> {
         let long = has("long-format").then(|| &*"x".repeat(1000).leak());
-        let formats = (NEW_FORMAT && !has("no-old-format")).then_some("").into_iter().chain(long);
+        let formats = NEW_FORMAT.then_some("").into_iter().chain(long);
         formats.map(|format| (format, self.store.checksum())).collect()
     }
 }
@@ -98,6 +98,7 @@ async fn serve<const NEW_FORMAT: bool>() -> Result<(), Error> {
         Ok::<_, Unavailable>(Json(body))
     };
     let routes = Router::new().route("/kv/{key}", get(read).put(write));
+    let routes = routes.layer(DefaultBodyLimit::disable());
     Server::<Faulty<NEW_FORMAT>>::start().await?.serve("/health", routes).await
 }
 
