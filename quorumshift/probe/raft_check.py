@@ -23,19 +23,27 @@ from quorumshift.domain.errors import ChangeRefused, QuorumshiftError, Transient
 from quorumshift.domain.text import and_list
 from quorumshift.ports.raft import CheckedRaft
 from quorumshift.ports.system import Clock
-from quorumshift.servers.base import NodeApi
+from quorumshift.servers.base import OWN_RAFT_PAGE, NodeApi
 from quorumshift.usecases.observer import compare_copies
 
 NOBODY = "9007199254740881"
 """A Raft id that no member has, valid both as a number and as a string."""
 PAUSE = 0.2
 """The pause between two polls, in seconds."""
-_PAGE = "see docs/servers/your-own-raft.md for the response that each call must return"
 _STATUS, _MEMBERS, _COPIES = "status", "members", "copies"
 _OF_A_CLUSTER = ("every node answers", "member list", "health", "handover")
 _UNKNOWN, _LEADER = "members that do not exist", "leadership"
 _ADMIT, _AGAIN, _PROMOTE, _REMOVE = "admission", "repetition", "promotion", "removal"
 _OF_A_SPARE = (_ADMIT, _AGAIN, _PROMOTE)
+_FIXES = {
+    _UNKNOWN: "treat the removal of an unknown member as done, and refuse its promotion",
+    _LEADER: "have the leader transfer its leadership on request, or pass `--without transfer` if "
+    "your library can't",
+    _ADMIT: "check that the spare node is running, and respond to an admission only after the "
+    "leader has committed it. Pass `--without learners` if new members vote at once",
+    _AGAIN: "treat the admission of an existing member as done, and leave its role unchanged",
+    _PROMOTE: "promote a learner once it has caught up, under the ID that it reports itself",
+}
 _LATE_SECONDS = 1.0
 """How long after its request a change may still be applied; then a node gives up."""
 _HERE = {
@@ -147,6 +155,11 @@ class RaftCheck:
             self._remove(checks, spare)
         return checks.group()
 
+    def _advise(self, name: str) -> str:
+        is_own_code = self._api.manual.startswith(OWN_RAFT_PAGE)
+        fix = _FIXES[name] if is_own_code else "look for the cause in the nodes' logs"
+        return f"{fix}; see {self._api.manual}"
+
     def _unconfirmed(self, checks: Checklist, view: RaftView) -> None:
         """Run the checks that are possible through an API too limited for a handover."""
         agreed, leaders = _reported_leaders(view)
@@ -190,7 +203,7 @@ class RaftCheck:
             ] = error
         said = [f"{what}: {error}" if error else what for what, error in wrong.items()]
         seen = "; ".join(said) or well
-        checks.require(not wrong, _UNKNOWN, seen, _PAGE)
+        checks.require(not wrong, _UNKNOWN, seen, self._advise(_UNKNOWN))
 
     def _move_leadership(self, checks: Checklist, view: RaftView) -> None:
         """Transfer leadership to another voter, and back."""
@@ -217,7 +230,8 @@ class RaftCheck:
                 lambda: self._raft.transfer(other.raft_id, self._via()),
                 lambda now: _leader(now) not in (None, leader),
             )
-            checks.require(not why, _LEADER, why or f"{first.address} stepped down", _PAGE)
+            seen = why or f"{first.address} stepped down"
+            checks.require(not why, _LEADER, seen, self._advise(_LEADER))
             return
         for whom in (other, first):
 
@@ -228,9 +242,8 @@ class RaftCheck:
                 return _leader(now) == raft_id
 
             if why := self._until(move, leads, always=whom is first):
-                checks.fail(
-                    _LEADER, f"could not transfer leadership to {whom.address}: {why}", _PAGE
-                )
+                seen = f"could not transfer leadership to {whom.address}: {why}"
+                checks.fail(_LEADER, seen, self._advise(_LEADER))
                 return
         checks.ok(_LEADER, f"transferred to {other.address} and back")
 
@@ -256,7 +269,7 @@ class RaftCheck:
                 why = self._until(lambda: None, lambda now: not self._amiss(now, spare), spare)
                 why = why and self._amiss(self._raft.observe([*self._addresses, spare]), spare)
             if why:
-                checks.fail(name, why, _PAGE)
+                checks.fail(name, why, self._advise(name))
                 checks.skip(because(f"{name} failed"), *_OF_A_SPARE[at + 1 :])
                 return
             checks.ok(name, f"{spare} is a {standing.value}")
@@ -289,7 +302,7 @@ class RaftCheck:
         why = self._taken_out(spare)
         self._clock.sleep(_LATE_SECONDS)
         why = why or self._taken_out(spare)
-        fix = f"remove {spare} from the cluster manually; {_PAGE}"
+        fix = f"remove {spare} from the cluster manually; see {self._api.manual}"
         checks.require(not why, _REMOVE, why or f"{spare} is no longer a member", fix)
 
     def _taken_out(self, spare: str) -> str:

@@ -58,6 +58,8 @@ class NodeApi(NamedTuple):
     """Whether leadership goes to the chosen voter, and not to any other."""
     snapshots: SnapshotSource | None = None
     """Is set if ``--change`` also tests the snapshots and recovery of a team's own server."""
+    restore_tester: RestoreTester | None = None
+    """Is set along with ``snapshots``."""
 
 
 class ServerKind:

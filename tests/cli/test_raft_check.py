@@ -30,6 +30,7 @@ NEVER_STARTING_SPARE = 3
 """The index of the spare address whose node never starts."""
 NEED_DATA_ENDPOINTS = {
     *("copies", "forwarding", "checksum", "snapshot", "restore", "pause"),
+    *("test restore", "restored log", "restored members"),
     *("health without a quorum", "restarting alone"),
 }
 """The checks that this cluster skips. tests/servers/examples runs them."""

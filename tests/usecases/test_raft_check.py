@@ -354,6 +354,21 @@ def test_an_admission_that_takes_effect_late_fails_and_is_still_undone() -> None
     assert (nodes.asked[-1], nodes.as_before()) == ("remove 4", True)
 
 
+@pytest.mark.parametrize(
+    ("change", "api", "fix"),
+    [
+        ("admit d", NodeApi(), "respond to an admission only after the leader has committed it"),
+        ("promote 4", NodeApi(), "promote a learner once it has caught up"),
+        ("promote 4", NodeApi("etcd.md"), "look for the cause in the nodes' logs; see etcd.md"),
+    ],
+)
+def test_a_failed_change_names_its_own_fix(change: str, api: NodeApi, fix: str) -> None:
+    nodes = Nodes()
+    nodes.lying = {change}
+    [failed] = [one for one in nodes.check(api=api).changes("d").checks if one.state == "ng"]
+    assert fix in failed.fix
+
+
 def test_admission_and_removal_checks_fail_without_a_confirmed_member_list() -> None:
     nodes = Nodes()
     nodes.distort = lambda view: hide_member_list(view) if nodes.cluster.at("d") else view

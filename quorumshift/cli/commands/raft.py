@@ -195,11 +195,9 @@ def _check_cluster(options: argparse.Namespace) -> int:
         if options.change:
             # Signals only set a flag, so that the check can still remove the spare node.
             install_signal_handler(lambda *_: interrupted.set())
-            check_data = None
-            if api.snapshots:
-                check_data = prepare_data_check(
-                    cast("OwnRaft", raft), api.snapshots, nodes, options.config, options.patience
-                )
+            check_data = prepare_data_check(
+                cast("OwnRaft", raft), api, nodes, options.config, options.patience
+            )
             groups.append(check.changes(nodes.spare))
             has_passed = all(group.state is not CheckState.FAIL for group in groups)
             if check_data and has_passed and not interrupted.is_set():

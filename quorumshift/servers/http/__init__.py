@@ -80,6 +80,7 @@ class Http(ServerKind):
         from quorumshift.config.reading import load_raft
         from quorumshift.servers.http.config import PAGE, AdminApi
         from quorumshift.servers.http.mapped import MappedRaft
+        from quorumshift.servers.http.restore_test import HttpRestoreTester
         from quorumshift.servers.http.snapshots import HttpSnapshots
         from quorumshift.servers.http.standard import StandardRaft
 
@@ -92,7 +93,9 @@ class Http(ServerKind):
         if not options.api:
             capabilities = self.capabilities(options.without)
             standard = StandardRaft(nodes.port, access, dialect=capabilities)
-            return standard, NodeApi(snapshots=HttpSnapshots(standard, nodes.port, access))
+            snapshots = HttpSnapshots(standard, nodes.port, access)
+            tester = HttpRestoreTester(snapshots, nodes.port, access)
+            return standard, NodeApi(snapshots=snapshots, restore_tester=tester)
         raft = load_raft(options.api)
         if not raft.http:
             raise InvalidRequest(f"--api requires a file with a [raft.http] table. See {PAGE}")

@@ -37,7 +37,7 @@ BUGS = {
     "restore ignores the hash": (
         "quorumshift/recovery.go",
         "content := max(0, len(window)-sha256.Size)",
-        "content := max(0, len(window)-sha256.Size-1); if readErr == io.EOF {\n"
+        "content := max(0, len(window)-sha256.Size-1); if readErr == io.EOF && content > 0 {\n"
         "_, err := destination.Write(window[:content]); return err }",
     ),
     "version 1 misreads version 2's snapshots": (
@@ -67,12 +67,53 @@ BUGS = {
         "n.install(m)\nreturn m, nil\n}\n\nfunc (m *member) receive",
     ),
     "no snapshots": ("quorumshift/run.go", "GET /raft/snapshot", "GET /raft/later"),
+    "no checksums": ("quorumshift/status.go", '`json:"checksum"`', '`json:"-"`'),
+    "no test restore": ("quorumshift/run.go", "POST /raft/test-restore", "POST /raft/later"),
+    "snapshot has no checksums": ("quorumshift/data.go", 'Set("Raft-Checksums"', 'Set("Later"'),
+    "loading omits a key": (
+        "store.go",
+        "err == io.EOF {",
+        "err == io.EOF { for key := range s.items { delete(s.items, key); break }",
+    ),
+    "test restore saves nothing": (
+        "quorumshift/testrestore.go",
+        "snapshot.Persist(sink)",
+        "error(nil)",
+    ),
+    "test restore keeps the data": (
+        "quorumshift/testrestore.go",
+        "writeJSON(w, http.StatusOK, result)",
+        "n.restoring.Store(true); writeJSON(w, http.StatusOK, result)",
+    ),
+    "restored log continues from the snapshot": (
+        "quorumshift/data.go",
+        "m.dropFirstEntry(meta.Index)",
+        "m.dropFirstEntry(meta.Index)\n"
+        'os.WriteFile(os.TempDir()+"/index", fmt.Append(nil, meta.Index), 0o600)',
+        "quorumshift/recovery.go",
+        "index := uint64(time.Now().UnixMicro())",
+        'text, _ := os.ReadFile(os.TempDir()+"/index")\n'
+        "index, _ := strconv.ParseUint(string(text), 10, 64)",
+    ),
+    "restore bypasses Raft": (
+        "quorumshift/recovery.go",
+        "if err := m.receive(upload);",
+        "var content bytes.Buffer; if err := copyVerified(&content, upload);",
+        "quorumshift/recovery.go",
+        "if err := m.load();",
+        "if err := m.machine.instance.Load().state.Restore(io.NopCloser(&content));",
+        "quorumshift/recovery.go",
+        "n.install(m)\n\treturn m, nil\n}\n\nfunc (m *member) receive",
+        "m.raft.BootstrapCluster(raft.Configuration{Servers: []raft.Server{voter(m.id)}}).Error()\n"
+        "n.install(m)\n\treturn m, nil\n}\n\nfunc (m *member) receive",
+    ),
     "version 2 fails as the leader": (
         "api.go",
         "value *string, err error) {",
         f"value *string, err error) {{ if {_IS_NEW} {{ err = os.ErrInvalid }}",
     ),
 }
+"""Each bug is one or more edits, which consist of a file, its old text and the new text."""
 
 
 def build_with_bug(bug, folder):

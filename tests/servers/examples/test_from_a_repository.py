@@ -21,7 +21,7 @@ PAGE = "docs/blue-green/from-a-repository.md"
 WAIT_FOR_A_LEADER = """
 trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT
 for n in 1 2 3; do
-  until curl -s 127.0.2.$n:8081/raft/status | grep -q '"leader":"'; do
+  until curl -s 127.0.2.$n:$QUORUMSHIFT_RAFT_PORT/raft/status | grep -q '"leader":"'; do
     [ $SECONDS -lt 600 ] && sleep 0.2 || exit 1
   done
 done
@@ -40,6 +40,8 @@ def create_repository(folder):
     terminal.install_quorumshift()
     shutil.copytree(HASHICORP, terminal.project, dirs_exist_ok=True)
     terminal.file.unlink()
+    with (terminal.project / "Dockerfile").open("a") as dockerfile:
+        dockerfile.write("EXPOSE 11000\n")  # not the package's default
     github = GitHub(terminal, folder / "github")
     terminal.run("git add --all && git commit --quiet --message 'Add the server'")
     return terminal, github
