@@ -107,6 +107,7 @@ BUGS = {
         "m.raft.BootstrapCluster(raft.Configuration{Servers: []raft.Server{voter(m.id)}}).Error()\n"
         "n.install(m)\n\treturn m, nil\n}\n\nfunc (m *member) receive",
     ),
+    "no page at the root": ("api.go", '"GET /"', '"GET /kv/"'),
     "version 2 fails as the leader": (
         "api.go",
         "value *string, err error) {",

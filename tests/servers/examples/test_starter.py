@@ -58,6 +58,7 @@ snapshot_days = 30
         ("roll_back_late", "hashicorp", "codedeploy"),
         ("protect_the_rollback", "version 1 misreads version 2's snapshots", "codedeploy"),
         ("free_a_stranded_rollback", "version 1 misreads version 2's snapshots", "codedeploy"),
+        ("deploy_an_unknown_api", "no page at the root", "codedeploy"),
         ("require_snapshots", "no snapshots", "codedeploy"),
     ],
 )
@@ -239,6 +240,12 @@ def free_a_stranded_rollback(account, terminal):
     terminal.run("quorumshift deploy --image v2 --replace --accept-data-loss --irreversible --yes")
     terminal.run(f"quorumshift recover --snapshot {location} --overwrite --confirm orders")
     assert (service.get("first"), service.get("second")) == ("paid", "paid")
+
+
+def deploy_an_unknown_api(account, terminal):
+    install(account, terminal)
+    output = terminal.run("quorumshift deploy --image v2 --yes")
+    assert "Once green leads, GET / must not return a 5xx" in output
 
 
 def require_snapshots(account, terminal):
