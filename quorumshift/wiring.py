@@ -831,6 +831,7 @@ class Wiring:
             raft=cast("Fencing", self.raft),
             tasks=tasks,
             snapshots=self._saved,
+            saver=self.snapshots,
             stop_task=EcsServiceSize(*self.context.ecs_service).stop,
             why_busy=lambda: describe_deployment_activity(
                 self.sequence("deploy"), self.deployments

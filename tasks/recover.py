@@ -3,6 +3,7 @@
 from dataclasses import replace
 from typing import Any
 
+from quorumshift.domain.cluster.unfinished_restore import UNINSTALL
 from quorumshift.domain.serialization import to_json
 from quorumshift.domain.snapshots.occasions import RESTORES_JOURNAL, RestoreChoice
 from quorumshift.logs import logger
@@ -16,7 +17,8 @@ def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
 
     The event's ``way`` identifies the agreed plan, and nothing changes without it. Its ``snapshot``
     optionally selects the snapshot to restore. With ``overwrite``, that snapshot may replace the
-    data of a working cluster, and ``undo`` is the safety snapshot's location.
+    data of a working cluster, and ``undo`` is the safety snapshot's location. An event with
+    ``uninstall`` is for ``QuorumRecovery.stop_writes`` instead.
     """
     return run_recovery(build_recovery(), event, context)
 
@@ -41,6 +43,8 @@ def run_recovery(recovery: QuorumRecovery, event: dict[str, Any], context: Any) 
     )
     agreed_plan = event.get("way")
     seconds_left = context.get_remaining_time_in_millis() / 1000
+    if UNINSTALL in event:
+        return dict(to_json(recovery.stop_writes(str(event[UNINSTALL]), seconds_left)))
     result = recovery.recover(str(agreed_plan), seconds_left) if agreed_plan else recovery.preview()
     logger.info(result.failure or result.next or result.plan.reason)
     return dict(to_json(result))

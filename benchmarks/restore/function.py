@@ -90,8 +90,8 @@ def main(server: str, action: str, endpoint: str, name: str, *addresses: str) ->
     bucket, tasks = SnapshotBucket(connect_to_s3(endpoint), BUCKET), _Tasks(list(addresses))
     (raft, source), clock, policy = _connect(server), SystemClock(), Policy()
     observer = Observer(cast(Any, tasks), raft, clock, policy)
+    saver = SnapshotSaver(observer, source, bucket, policy)
     if action == "save":
-        saver = SnapshotSaver(observer, source, bucket, policy)
         saver.save(name, MAX_LAMBDA_TIMEOUT_SECONDS)
     elif action == "test":
         _test_restore(bucket, source, addresses[0])
@@ -102,6 +102,7 @@ def main(server: str, action: str, endpoint: str, name: str, *addresses: str) ->
             raft=raft,
             tasks=RecoveryPort(_RECOVERY_PORT),
             snapshots=bucket,
+            saver=saver,
             stop_task=tasks.stop,
             why_busy=lambda: "",
             clock=clock,
@@ -110,7 +111,8 @@ def main(server: str, action: str, endpoint: str, name: str, *addresses: str) ->
         (snapshot,) = (one for one in bucket.newest_first() if one.location.endswith(name))
         if why := RestoreChecks(None, bucket).why_damaged(snapshot):
             sys.exit(why)
-        overwriter.overwrite(snapshot, snapshot.location, clock.now() + MAX_LAMBDA_TIMEOUT_SECONDS)
+        undo = f"s3://{BUCKET}/safety.db"
+        overwriter.overwrite(snapshot, undo, clock.now() + MAX_LAMBDA_TIMEOUT_SECONDS)
     usage = time.monotonic() - began, time.process_time(), read_peak_memory_bytes(os.getpid())
     print(json.dumps(usage))
 

@@ -13,7 +13,7 @@ from quorumshift.doctor.inventory import list_stack_names
 from quorumshift.install.arns import GuardArns
 from quorumshift.install.kms_key import MANAGE_KEY_ACTIONS
 from quorumshift.install.lookups import DiscoveredResources
-from quorumshift.names import KEEP, RECONCILE, Names
+from quorumshift.names import KEEP, RECONCILE, RECOVER, Names
 from quorumshift.states import OBSERVE, SAVE_SNAPSHOT
 
 Json = dict[str, Any]
@@ -171,7 +171,10 @@ class Policies:
             yield _allow_passing_roles([role], "cloudformation")
             yield allow("cloudwatch:GetDashboard", arns.dashboard())
             # `install` invokes the periodic reconciler, and saves the first and the final snapshot.
-            saver = (SAVE_SNAPSHOT,) if self.configuration.raft.snapshot_days else ()
+            # `uninstall` stops the writes of a service that it deletes.
+            saver = [SAVE_SNAPSHOT] if self.configuration.raft.snapshot_days else []
+            if saver and not self.configuration.adopt.service:
+                saver.append(RECOVER)
             yield from self._allow_using_guard(KEEP, *saver)
         else:
             yield from self._allow_managing_stack()

@@ -34,6 +34,13 @@ class Teardown:
         """Delete the stacks, and return the resources that they kept. Raises ``StackFailed``."""
         return [kept for stack in reversed(self._installed.stacks) for kept in self.delete(stack)]
 
+    @contextlib.contextmanager
+    def quietly(self, pipeline: InstalledStack) -> Iterator[None]:
+        """Let the block take the cluster down without an alert, before :meth:`run`."""
+        with self._silence_alerts(pipeline):
+            self._stop_executions()
+            yield
+
     def delete(self, stack: InstalledStack) -> list[str]:
         """Delete one stack, and return the resources that it kept. Raises ``StackFailed``."""
         if stack.summary.name == self._names.stack:  # the deployment stack

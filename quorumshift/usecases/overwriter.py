@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation, MemberListSource, Node
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.unfinished_restore import Fence
+from quorumshift.domain.cluster.unfinished_restore import UNINSTALL, Fence
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
 from quorumshift.domain.recovery.overwrite import (
     STOPPED_BY_RECOVER,
@@ -28,12 +28,15 @@ from quorumshift.ports.raft import Fencing, MemberRestart, SnapshotStore
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import TaskDiscovery
 from quorumshift.usecases.observer import PAUSE, Observer, retry_until
+from quorumshift.usecases.snapshots import SnapshotSaver
 
 _SLOWEST_START_BYTES_PER_SECOND = 10_000_000
 """A server reads its whole database when it starts, so a larger snapshot gets more time."""
 _TASK_STOP_SECONDS = 480.0
 """How long a stopped task may run: the load balancer's default deregistration delay of five
 minutes, ECS's longest stop timeout of two, and a minute for ECS to report it."""
+_FALLBACK_SAVE_SECONDS = 15.0
+"""How long saving the holder's data may delay its return after a failed restore."""
 _STOP_REASON = f"{STOPPED_BY_RECOVER}: {{}}"
 _LOST_WRITES = " Any writes that the restored cluster at {} had acknowledged are lost."
 
@@ -57,6 +60,7 @@ class Overwriter:
     raft: Fencing
     tasks: MemberRestart
     snapshots: SnapshotStore
+    saver: SnapshotSaver
     stop_task: Callable[[str, str], None]
     why_busy: Callable[[], str]
     clock: Clock
@@ -64,9 +68,10 @@ class Overwriter:
     before_new_cluster: Callable[[], None] | None = None
     before_fence: Callable[[], None] | None = None
 
-    def overwrite(self, snapshot: SavedSnapshot, undo: str, deadline: float) -> Fence:
-        """Restore the snapshot by ``deadline`` (epoch seconds), and return the fence. ``undo`` is
-        the location of the safety snapshot.
+    def overwrite(self, snapshot: SavedSnapshot, undo: str, deadline: float) -> tuple[Fence, bool]:
+        """Restore the snapshot by ``deadline`` (epoch seconds). ``undo`` is the location of the
+        safety snapshot. Return the fence, and whether that snapshot has the old cluster's last
+        writes, which it lacks only if the holder's task has stopped.
 
         Raises ``RestoreFailed`` once the previous data is back. After any other error, the restore
         is unfinished, and another call continues it.
@@ -81,15 +86,63 @@ class Overwriter:
             elif may_stop_target:
                 pieces = self.snapshots.read(snapshot.location)
                 problem = self._upload(fence.target, snapshot.size, pieces, deadline)
-            cluster = self._wait_until_target_leads(fence.target, snapshot, problem)
+            # The target starts by itself, so this prolongs the outage only if it fails. It can't
+            # wait, because a login to the new cluster would replace the only token that a fenced
+            # etcd accepts.
+            is_starting = may_stop_target and not problem
+            brief = min(deadline, self.clock.now() + _FALLBACK_SAVE_SECONDS)
+            unsaved = self._save_old_data(fence, deadline if is_starting else brief)
+            cluster = self._wait_until_target_leads(fence, snapshot, problem)
+            if unsaved and _get_task(cluster, fence.holder):
+                unsaved = self._save_old_data(fence, deadline, retries=True)
+                cluster = self._wait_until_target_leads(fence, snapshot, problem)
             old_tasks = list_old_tasks(cluster, self._read_data(cluster), fence)
             # Those calls can take seconds, and stopping the holder can't be undone.
-            self._wait_until_target_leads(fence.target, snapshot, problem)
+            self._wait_until_target_leads(fence, snapshot, problem)
         except RestoreFailed as failure:
             why = self._bring_old_data_back(fence, str(failure), may_stop_target=may_stop_target)
             raise RestoreFailed(why) from None
+        if unsaved and (task := _get_task(cluster, fence.holder)):
+            raise Transient(
+                f"The snapshot was restored, but the old cluster's last writes could not be saved "
+                f"from {fence.holder}, so its task keeps running. To try again, follow "
+                f"`quorumshift status`. To give those writes up, stop task {task}. {unsaved}"
+            )
         self._stop_old_tasks(old_tasks, fence.holder)
-        return fence
+        return fence, not unsaved
+
+    def stop_writes(self, location: str, deadline: float) -> None:
+        """Fence the cluster for ``uninstall``, and save its data over the final snapshot at
+        ``location``. Raises like :meth:`overwrite`."""
+        fence = _get_fence(self._observe())
+        try:
+            if fence is None:
+                leader, target = self._shrink(UNINSTALL)
+                fence = self._fence(UNINSTALL, target, location, leader)
+            if unsaved := self._save_old_data(fence, deadline, retries=True):
+                raise RestoreFailed(unsaved)
+        except (ChangeRefused, RestoreFailed) as failure:
+            why = self._bring_old_data_back(fence, str(failure), may_stop_target=False)
+            raise RestoreFailed(why) from None
+
+    def _save_old_data(self, fence: Fence, deadline: float, *, retries: bool = False) -> str:
+        """Replace the fence's snapshot with the holder's data, and return the error or an empty
+        string. Every command that was printed for that location thus restores the last writes."""
+
+        def save() -> None:
+            # A new task could have the holder's address, and the restored data.
+            restore = self.raft.observe([fence.holder]).restore
+            if restore is None or restore.fence != fence:
+                raise Transient(f"{fence.holder} did not respond as the old cluster's last member")
+            key = fence.undo.split("/", 3)[-1]  # without s3://BUCKET/
+            self.saver.save_from(fence.holder, key, max(deadline - self.clock.now(), PAUSE))
+
+        last_try = self.clock.now() + (self.policy.settle_deadline_seconds if retries else 0)
+        try:
+            retry_until(save, self.clock, min(deadline, last_try))
+        except (SnapshotFailed, Transient) as error:
+            return as_sentence(str(error))
+        return ""
 
     def _fence_and_upload(
         self, snapshot: SavedSnapshot, undo: str, deadline: float
@@ -104,10 +157,7 @@ class Overwriter:
         fences = []
 
         def fence_cluster() -> None:
-            for prepare in filter(None, (self.before_fence, self.before_new_cluster)):
-                prepare()
-            fence = Fence(target, undo, int(self.clock.now()))
-            fences.append(self._fence(snapshot.location, fence, leader))
+            fences.append(self._fence(snapshot.location, target, undo, leader))
 
         pieces = _call_before_last(self.snapshots.read(snapshot.location), fence_cluster)
         problem = self._upload(target, snapshot.size, pieces, deadline)
@@ -147,10 +197,12 @@ class Overwriter:
             if problem:
                 self.clock.sleep(PAUSE)
 
-    def _fence(self, location: str, fence: Fence, leader: str) -> Fence:
+    def _fence(self, location: str, target: str, undo: str, leader: str) -> Fence:
         """Stop the cluster's writes, and return the fence as the leader reports it. Raises
         ``ChangeRefused`` unless the leader shows that it has lost its quorum for good."""
-        problem = ""
+        for prepare in filter(None, (self.before_fence, self.before_new_cluster)):
+            prepare()
+        fence, problem = Fence(target, undo, int(self.clock.now())), ""
         try:
             self.raft.fence(location, fence, leader)
         except (ChangeRefused, Transient) as error:  # after a lost reply, it may have worked
@@ -171,18 +223,18 @@ class Overwriter:
         return ""
 
     def _wait_until_target_leads(
-        self, target: str, snapshot: SavedSnapshot, problem: str
+        self, fence: Fence, snapshot: SavedSnapshot, problem: str
     ) -> ClusterObservation:
         """Wait for the restored member, and return its cluster. ``problem`` is the upload's error,
         if there was one."""
+        target = fence.target
         start_seconds = snapshot.size / _SLOWEST_START_BYTES_PER_SECOND
         deadline = self.clock.now() + self.policy.settle_deadline_seconds + start_seconds
         while True:
             cluster = self._observe()
-            if not (why := why_not_leading(cluster, target, self.policy)):
+            if not (why := why_not_leading(cluster, fence, self.policy)):
                 return cluster
-            node = cluster.node(target)
-            if not (node and node.task):
+            if not _get_task(cluster, target):
                 raise RestoreFailed(f"The task at {target} stopped while it loaded the snapshot.")
             if self._is_empty(target) or self.clock.now() >= deadline:
                 raise RestoreFailed(problem or f"{why} Check the logs of the task at {target}.")
@@ -204,9 +256,10 @@ class Overwriter:
         it together with what was lost."""
         try:
             if fence := fence or _get_fence(self._observe()):
-                self._end_target(fence.target, may_stop=may_stop_target)
-                if not self._is_empty(fence.target):  # nothing shows whether it served clients
-                    why += _LOST_WRITES.format(fence.target)
+                if fence.target != UNINSTALL:
+                    self._end_target(fence.target, may_stop=may_stop_target)
+                    if not self._is_empty(fence.target):  # nothing shows whether it served clients
+                        why += _LOST_WRITES.format(fence.target)
                 self.tasks.restart_alone(fence.holder, fence.holder_id)
             self.remove_mark()
         except (ChangeRefused, Transient) as error:
@@ -284,6 +337,12 @@ def describe_deployment_activity(executions: ExecutionSequence, deployments: Dep
 
 def _get_fence(cluster: ClusterObservation) -> Fence | None:
     return cluster.restore.fence if cluster.restore else None
+
+
+def _get_task(cluster: ClusterObservation, address: str) -> str | None:
+    """Return the ARN of the task at this address, unless it's stopping."""
+    node = cluster.node(address)
+    return node.task if node else None
 
 
 def _call_before_last(pieces: Iterable[bytes], action: Callable[[], None]) -> Iterator[bytes]:

@@ -5,10 +5,12 @@ through a port on the running task, because a new revision's tasks would have em
 Lambda function sends the snapshot to the task, so that no task needs access to the bucket.
 """
 
+import contextlib
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.degraded import explain_rejected_writes, suggest_override
+from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.cluster.observation import ClusterObservation, MemberListSource
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import DeploymentStatus
@@ -17,12 +19,14 @@ from quorumshift.domain.recovery.overwrite import (
     HasData,
     plan_continuation,
     plan_overwrite,
+    plan_resumption,
     refuse_overwrite,
 )
 from quorumshift.domain.recovery.quorum_recovery import (
     Recovered,
     RecoveryDecision,
     RecoveryPlan,
+    WriteStop,
     plan_recovery,
     plan_restore,
     wait_for_empty_deployment,
@@ -109,6 +113,8 @@ class QuorumRecovery:
         """Plan the recovery for one observation. It prefers finishing a restore, then a surviving
         voter's data, then a snapshot, and then an empty cluster."""
         if restore := cluster.restore:
+            if restore.is_uninstall:
+                return plan_resumption(cluster, restore, self.policy)
             if not (self.may_overwrite and self.snapshot_location == restore.snapshot):
                 text = restore.explain(restore.advice)
                 return RecoveryPlan(RecoveryDecision.WAIT, text, unfinished=restore)
@@ -188,12 +194,12 @@ class QuorumRecovery:
             self._record_choice()
         if self.bootstrapper and plan.decision is RecoveryDecision.BOOTSTRAP:
             self.bootstrapper.start_over(plan)
-        elif self.restart:
+        elif self.restart and (plan.unfinished is None or plan.unfinished.fence):
             self._start_single_node_cluster(self.restart, plan, restore_deadline)
         if plan.snapshot:
             return self._finish_restore(Recovered(plan, done=True), restore_deadline)
         if self.overwriter and plan.decision is RecoveryDecision.RESTART:
-            self.overwriter.remove_mark()  # of a restore during which the quorum was lost
+            self.overwriter.remove_mark()  # of an uninstall, or a restore that lost the quorum
         return self._regrow(Recovered(plan, done=True))
 
     def _overwrite(
@@ -206,13 +212,42 @@ class QuorumRecovery:
             self.before_change(plan)
         overwriter = replace(overwriter, before_fence=self._record_choice)
         try:
-            fence = overwriter.overwrite(snapshot, self.undo_location, deadline)
+            fence, has_last_writes = overwriter.overwrite(snapshot, self.undo_location, deadline)
         except RestoreFailed as failure:
             return self._regrow(Recovered(plan, failure=str(failure)))
         result = Recovered(
             replace(plan, address=fence.target), done=True, undo=self._find(fence.undo)
         )
+        if not has_last_writes:
+            caution = (
+                f"The task at {fence.holder} stopped during the restore, so the safety snapshot "
+                "may lack the last writes that the old cluster accepted."
+            )
+            result = replace(result, caution=caution)
         return self._finish_restore(result, deadline)
+
+    def stop_writes(self, location: str, seconds: float) -> WriteStop:
+        """Stop the cluster's writes for ``uninstall``, and save its data over the final snapshot at
+        ``location``. Without a location, only report whether that's possible. Raises
+        ``Transient``."""
+        if self.overwriter is None:
+            return WriteStop()
+        deadline = self.clock.now() + seconds - _AFTER_RESTORE_SECONDS
+        cluster = self.observer.observe(deployment=None)
+        restore, leader = cluster.restore, evaluate_health(cluster, self.policy).leader
+        if restore and not restore.is_uninstall:
+            return WriteStop(is_possible=True, failure=restore.explain(restore.advice))
+        if leader and (why := self.overwriter.raft.why_cannot_fence(leader.address)):
+            return WriteStop(failure=why)
+        try:
+            if location:
+                self.overwriter.stop_writes(location, deadline)
+        except RestoreFailed as failure:
+            with contextlib.suppress(Transient):  # the periodic reconciler regrows it too
+                self.reconciler.reconcile()
+            return WriteStop(is_possible=True, failure=f"{failure} The cluster accepts writes.")
+        stopped_for = restore.fence.undo if restore and restore.fence else location
+        return WriteStop(is_possible=True, location=stopped_for)
 
     def _why_no_undo(self) -> str:
         """Read the safety snapshot back, and return why it can't be trusted, or an empty string."""
@@ -251,7 +286,7 @@ class QuorumRecovery:
                     "If every task is lost before the next snapshot, pass the same --snapshot "
                     f"again, because the restored data could not be saved: {error}."
                 )
-                result = replace(result, caution=text)
+                result = replace(result, caution=f"{result.caution} {text}".strip())
         return result
 
     def _regrow(self, result: Recovered) -> Recovered:

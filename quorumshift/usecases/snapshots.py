@@ -39,7 +39,13 @@ class SnapshotSaver:
             problem = "the Raft cluster has no leader"
         if voter is None:
             raise Transient(f"no snapshot was saved, because {problem}")
-        pieces = self._stream(voter.address, seconds, waits_for_turn=waits_for_turn)
+        return self.save_from(voter.address, name, seconds, waits_for_turn=waits_for_turn)
+
+    def save_from(
+        self, address: str, name: str, seconds: float, *, waits_for_turn: bool = True
+    ) -> tuple[str, int]:
+        """Like :meth:`save`, but don't check that the node is a voter, or call any other node."""
+        pieces = self._stream(address, seconds, waits_for_turn=waits_for_turn)
         return self.store.save(name, pieces)
 
     def _stream(self, address: str, seconds: float, *, waits_for_turn: bool) -> Iterator[bytes]:

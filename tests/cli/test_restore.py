@@ -105,7 +105,7 @@ def test_the_printed_commands_restore_the_snapshot_and_undo_that(bench, monkeypa
     simulate_terminal_input(monkeypatch, "y\norders\n" * 2)
     assert (main(restore), bench.read_keys()) == (0, RESTORED)
     output = capsys.readouterr().out
-    assert "It would miss every write since the safety snapshot (2026-12-21 04:00 UTC)" in output
+    assert "discards the writes that the restored cluster has accepted" in output
     (undo,) = list_commands(output)
     assert (main(undo), bench.read_keys()) == (0, OLD)
 

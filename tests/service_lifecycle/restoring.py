@@ -160,7 +160,7 @@ def restore_and_undo(service, terminal, deleted_key, nodes=3):
     )
     assert deleted_key not in list_keys(service, deleted_key)
     kept = list_keys(service, "during/")
-    assert (acknowledged[0] in kept, acknowledged[-1] in kept) == (True, False)
+    assert [key in kept for key in acknowledged] == [not was_kept for was_kept in is_kept]
     history = terminal.run("quorumshift history")
     assert (history.count("Snapshot restored"), f"from {location}," in history) == (2, True)
     wait_until_whole(service, terminal, nodes)

@@ -161,7 +161,8 @@ def finish_interrupted_restore(service, terminal):
     assert len(raft.observe([leader]).members) == 1
     read_advice(terminal, has_quorum=True)
 
-    raft.fence(location, Fence(others[0].address, location, int(time.time())), leader)
+    undo = save_snapshot(service, "before-restore/000000")
+    raft.fence(location, Fence(others[0].address, undo, int(time.time())), leader)
     terminal.run(f"{read_advice(terminal, has_quorum=False)} --confirm orders")
     assert list_keys(service, KEY) == {KEY}
     wait_until_whole(service, terminal, nodes=3)

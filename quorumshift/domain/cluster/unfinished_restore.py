@@ -2,7 +2,7 @@
 
 The restore records itself in the cluster, so every observation shows it. The observation then
 counts as unsupported, which keeps deployments and the reconciler from changing the cluster.
-``domain/recovery/overwrite.py`` describes the steps.
+``domain/recovery/overwrite.py`` describes the steps, and how ``uninstall`` uses the same record.
 """
 
 import shlex
@@ -10,6 +10,9 @@ from dataclasses import dataclass
 
 LASTING_ADVICE = "leave all tasks running, and run `quorumshift status` to see how to finish it"
 """The advice in alerts and in the results of deployments."""
+UNINSTALL = "uninstall"
+"""Takes the place of the snapshot and the target when ``uninstall`` stops the writes. It's also the
+key of the event that asks for that."""
 _LONGEST_RUN_SECONDS = 900
 """Lambda's time limit for the function that runs a restore."""
 _EXPECTED_OUTAGE_SECONDS = 120
@@ -23,7 +26,7 @@ class Fence:
     target: str
     """The address of the only task that may start a cluster from the snapshot."""
     undo: str
-    """The location of the safety snapshot."""
+    """The location of the safety snapshot, or of the final one."""
     at: int
     """When the writes were stopped, in epoch seconds."""
     holder: str = ""
@@ -47,9 +50,14 @@ class UnfinishedRestore:
 
     def is_overdue(self, now: float) -> bool:
         """Whether a restore that was going well would be past this step by now."""
-        if self.fence:
-            return now >= self.fence.at + _EXPECTED_OUTAGE_SECONDS
-        return now >= self.began + _LONGEST_RUN_SECONDS
+        # Beside a new cluster, saving the old one's last writes may take the rest of the run.
+        allowed = _EXPECTED_OUTAGE_SECONDS if self.blocks_writes else _LONGEST_RUN_SECONDS
+        return now >= (self.fence.at if self.fence else self.began) + allowed
+
+    @property
+    def is_uninstall(self) -> bool:
+        """Whether the record is from ``uninstall``, so that nothing is being restored."""
+        return self.snapshot == UNINSTALL
 
     @property
     def blocks_writes(self) -> bool:
@@ -60,12 +68,15 @@ class UnfinishedRestore:
     def cause(self) -> str:
         """What is happening, without a full stop."""
         effect = ", and the cluster rejects writes until it does" if self.blocks_writes else ""
-        return f"The restore of {self.snapshot} has not finished{effect}"
+        subject = "An uninstall" if self.is_uninstall else f"The restore of {self.snapshot}"
+        return f"{subject} has not finished{effect}"
 
     @property
     def advice(self) -> str:
         """What the operator should do now. This is only for commands that have just observed the
         cluster, because it would restore the snapshot again once the restore has finished."""
+        if self.is_uninstall:
+            return "repeat the uninstall, or run `quorumshift recover` to keep the service"
         command = f"quorumshift recover --snapshot {shlex.quote(self.snapshot)} --overwrite"
         return f"leave all tasks running. Unless the restore is still running, run `{command}`"
 

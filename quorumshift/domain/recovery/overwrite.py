@@ -9,11 +9,15 @@ member. So a restore takes these steps:
 3. *Fence* the cluster, after which the holder acknowledges no write. The fence names one emptied
    task, the *target*.
 4. The target restores the snapshot, and starts a new cluster.
-5. Once the target leads, stop the holder's task. The reconciler then adds the other tasks.
+5. Meanwhile, save the holder's data over the safety snapshot, which then has every write that the
+   old cluster acknowledged.
+6. Once the target leads, stop the holder's task. The reconciler then adds the other tasks.
 
 If step 4 fails, the target is emptied or stopped, and the holder restarts alone with the old data.
 The mark and the fence are the only stored state, so a second run continues where the first ended.
 ``servers/etcd/restore_records.py`` and ``servers/http/hold.py`` say how each server stores them.
+
+``uninstall`` takes steps 1 to 3 without a target, and then step 5 for its final snapshot.
 """
 
 from collections.abc import Mapping, Sequence
@@ -29,7 +33,7 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.unfinished_restore import Fence
+from quorumshift.domain.cluster.unfinished_restore import UNINSTALL, Fence, UnfinishedRestore
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision, RecoveryPlan
 from quorumshift.domain.snapshots.occasions import describe_lost_writes, describe_origin
 from quorumshift.domain.snapshots.retention import SavedSnapshot
@@ -123,6 +127,23 @@ def plan_continuation(
     )
 
 
+def plan_resumption(
+    cluster: ClusterObservation, uninstall: UnfinishedRestore, policy: Policy
+) -> RecoveryPlan:
+    """Plan to keep a cluster that ``uninstall`` has marked or fenced."""
+    fence = uninstall.fence
+    node = cluster.node(fence.holder) if fence else evaluate_health(cluster, policy).leader
+    if node is None:
+        return RecoveryPlan(RecoveryDecision.WAIT, _find_obstacle(cluster, policy))
+    return RecoveryPlan(
+        RecoveryDecision.RESTART,
+        f"{uninstall.cause}. This command will cancel it, and the cluster keeps all of its data.",
+        address=node.address,
+        raft_id=fence.holder_id if fence else str(node.raft_id),
+        unfinished=uninstall,
+    )
+
+
 def refuse_overwrite(reason: str) -> RecoveryPlan:
     """Return the plan that leaves the cluster's data as it is, for a reason given as sentences."""
     return RecoveryPlan(RecoveryDecision.WAIT, f"The snapshot was not restored. {reason}")
@@ -177,6 +198,8 @@ def choose_shrink_step(cluster: ClusterObservation, data: HasData, policy: Polic
         # Removing a healthy voter before an unhealthy one could cost the quorum.
         member = min(members, key=lambda node: (node in health.healthy, node.address))
         return ShrinkStep(ShrinkAction.REMOVE, str(member.raft_id), leader.address)
+    if cluster.restore and cluster.restore.is_uninstall:
+        return ShrinkStep(ShrinkAction.FENCE, UNINSTALL, leader.address)
     empty = [node for node in others if node.task and data.get(node.address) is False]
     if not empty:
         return ShrinkStep(ShrinkAction.WAIT, "No other task has reported an empty disk.")
@@ -194,21 +217,22 @@ def _rank_target(node: Node) -> tuple[bool, bool, bool, str]:
     return node.locked_until is None, node.spot, not node.ready, node.address
 
 
-def why_not_leading(cluster: ClusterObservation, target: str, policy: Policy) -> str:
+def why_not_leading(cluster: ClusterObservation, fence: Fence, policy: Policy) -> str:
     """Return why the target doesn't lead a cluster that we can manage, or an empty string.
 
     While the holder doesn't respond, nothing shows the restore, and the reconciler adds voters to
-    the restored cluster. Any of them may lead by the time the holder is back.
+    the restored cluster. Any of them may lead by now.
     """
+    target = fence.target
     if cluster.restore and cluster.restore.blocks_writes:
         return (
             f"{target} did not start from the snapshot, or rejected the credentials in raft.secret."
         )
     if obstacle := _find_obstacle(cluster, policy):
         return obstacle
-    is_alone = [node.address for node in cluster.voters] == [target]
-    has_grown = cluster.restore is not None and cluster.restore.has_new_cluster
-    return "" if is_alone or has_grown else f"{target} is not the only voter."
+    is_old = any(node.address == fence.holder for node in cluster.voters)
+    has_new_cluster = cluster.restore is not None and cluster.restore.has_new_cluster
+    return f"{target} is not the only voter." if is_old and not has_new_cluster else ""
 
 
 def list_old_tasks(cluster: ClusterObservation, data: HasData, fence: Fence) -> list[str]:

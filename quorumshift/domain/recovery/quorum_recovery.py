@@ -147,6 +147,20 @@ class Recovered:
     server reports no such problem."""
 
 
+@dataclass(frozen=True, slots=True)
+class WriteStop:
+    """The reply to ``uninstall``'s request to stop the cluster's writes.
+
+    ``is_possible``: whether the server can stop them.
+    ``location``: the final snapshot's, if they have been stopped.
+    ``failure``: why they weren't stopped, as sentences.
+    """
+
+    is_possible: bool = False
+    location: str = ""
+    failure: str = ""
+
+
 def plan_recovery(
     cluster: ClusterObservation, data: Mapping[str, bool | None] | None
 ) -> RecoveryPlan:

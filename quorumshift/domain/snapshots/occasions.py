@@ -22,7 +22,7 @@ from quorumshift.domain.snapshots.retention import (
 )
 
 _COPIES_FOLDER = "copied"
-_SAFETY_FOLDER = "before-restore"
+SAFETY_FOLDER = "before-restore"
 RESTORED_FOLDER = "after-restore"
 FINAL_FOLDER = "final"
 """The folder of the final snapshots, and the key of the event that asks for one."""
@@ -56,7 +56,7 @@ class Occasion(StrEnum):
 
 _OCCASIONS_BY_FOLDER = {
     _COPIES_FOLDER: Occasion.COPY,
-    _SAFETY_FOLDER: Occasion.SAFETY,
+    SAFETY_FOLDER: Occasion.SAFETY,
     RESTORED_FOLDER: Occasion.RESTORED,
     DAILY: Occasion.DAILY,
     "install": Occasion.INSTALL,

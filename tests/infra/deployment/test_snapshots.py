@@ -57,10 +57,11 @@ def test_only_recover_may_read_snapshots_and_it_may_write_only_those_after_a_res
     where_it_is = list(where)
     assert set(may.pop(SAVE_SNAPSHOT)) == {"s3:AbortMultipartUpload", "s3:PutObject"}
     assert re.search(r":s3:::.*SnapshotBucket.*/\*$", where[0])
-    after_restore = [each.replace("/*", "/*/after-restore/*") for each in where_it_is]
+    folders = ("*/after-restore", "*/before-restore", "final")
+    writable = [where[0].replace("/*", f"/{folder}/*") for folder in folders]
     assert may.pop(RECOVER) == {
-        "s3:AbortMultipartUpload": after_restore,
-        "s3:PutObject": after_restore,
+        "s3:AbortMultipartUpload": writable,
+        "s3:PutObject": writable,
         "s3:GetObject": where_it_is,
         "s3:ListBucket": [each.removesuffix("/*") for each in where_it_is],
     }

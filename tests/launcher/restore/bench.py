@@ -37,7 +37,6 @@ class Bucket(MemorySnapshots):
     """Reads a snapshot in several pieces, as S3 does."""
 
     def save(self, name, pieces):
-        self.saved.pop(f"s3://kept/{name}", None)  # an overwritten object becomes the newest
         return super().save(f"s3://kept/{name}", pieces)
 
     def read(self, location):
@@ -133,16 +132,24 @@ class Bench:
         self.delete("precious")
         self.put("later")
 
+    def connect_as_function(self):
+        """Return a Lambda function's Raft client, and its source of snapshots."""
+        return self.connect(), self.connect_to_snapshots()
+
     def build_recovery(self, **choices):
         """Build what a new Lambda invocation has."""
-        raft, tasks, ecs = (Watched(port, self) for port in (self.connect(), self.port, self))
+        raft, source, tasks, ecs = (
+            Watched(port, self) for port in (*self.connect_as_function(), self.port, self)
+        )
         observer = Observer(ecs, raft, self.clock, self.policy)
+        saver = SnapshotSaver(observer, source, self.bucket, self.policy)
         overwriter = Overwriter(
             observer,
             ecs,
             raft,
             tasks,
             self.bucket,
+            saver,
             ecs.stop_task,
             ecs.why_busy,
             self.clock,
@@ -153,7 +160,6 @@ class Bench:
         checks = RestoreChecks(None, self.bucket, None, self.choices, self.restores)
         if self.server == "etcd":
             checks = replace(checks, raft=raft, fetch_launchers=tasks.fetch_launchers)
-        saver = SnapshotSaver(observer, self.connect_to_snapshots(), self.bucket, self.policy)
         return replace(recovery, overwriter=overwriter, checks=checks, saver=saver, **choices)
 
     def run_command(self, location=GOOD):
@@ -166,6 +172,16 @@ class Bench:
             undo = self.save(f"s3://kept/2027-01-15/before-restore/{len(self.bucket.saved)}.db")
             recovery = replace(recovery, undo_location=undo)
         return recovery.recover(planned.plan.confirmation_key, LAMBDA_SECONDS)
+
+    def write_before_fence(self, key):
+        """Have the old cluster acknowledge a write at the last moment of the next restore."""
+
+        def on_call(*call):
+            if call == ("fence", BEFORE):
+                self.on_call = lambda *_: None
+                self.put(key)
+
+        self.on_call = on_call
 
     def fail_once(self, name, moment, error):
         """Raise ``error`` at the next such call."""

@@ -58,12 +58,16 @@ class RealBench(Bench):
     def build_launcher_checks(self, access=None):
         return LauncherChecks(RECOVERY_PORT, access or self.build_access(), self.is_secure)
 
-    def connect(self):
-        access = self.build_access()
+    def connect(self, access=None):
+        access = access or self.build_access()
         return EtcdRaft(self.build_client(access), launchers=self.build_launcher_checks(access))
 
     def connect_to_snapshots(self):
         return EtcdSnapshots(self.build_client())
+
+    def connect_as_function(self):
+        access = self.build_access()  # so the two share a login
+        return self.connect(access), EtcdSnapshots(self.build_client(access))
 
     def list_running(self):
         return list(self.fleet.tasks)

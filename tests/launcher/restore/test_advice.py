@@ -17,7 +17,7 @@ STEPS = {
     "marked": ("mark_restore", AFTER, 900),
     "shrinking": ("remove", AFTER, 900),
     "fenced": ("fence", AFTER, 120),
-    "restored": ("stop_task", BEFORE, 120),
+    "restored": ("stop_task", BEFORE, 900),
 }
 """The call at which a restore has reached each step, and the seconds after which it's overdue."""
 

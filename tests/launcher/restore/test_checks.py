@@ -114,6 +114,11 @@ def deny(*_):
     raise SnapshotFailed("AccessDenied")
 
 
+def deny_saving_restored_data(bench):
+    save = bench.bucket.save
+    bench.bucket.save = lambda name, *rest: (deny if "after-restore" in name else save)(name, *rest)
+
+
 @pytest.mark.parametrize("is_lost", [False, True], ids=["working", "lost"])
 def test_the_discarded_data_is_not_the_default_if_the_restored_data_cannot_be_saved(bench, is_lost):
     bench.sleep(parse_saved_at(bench.bucket.newest_first()[0]))  # the bucket's times are fixed
@@ -123,7 +128,8 @@ def test_the_discarded_data_is_not_the_default_if_the_restored_data_cannot_be_sa
         if call == ("mark_restore", BEFORE):
             bench.save(DISCARDED)
 
-    bench.on_call, bench.bucket.save = save_discarded_data, deny
+    bench.on_call = save_discarded_data
+    deny_saving_restored_data(bench)
     if is_lost:
         bench.save(DISCARDED)
         lose_every_task(bench)
@@ -164,7 +170,7 @@ def test_a_restore_succeeds_even_if_it_cannot_be_recorded_for_history(bench):
 
 
 def test_a_restore_succeeds_with_a_caution_if_the_restored_data_cannot_be_saved(bench):
-    bench.bucket.save = deny
+    deny_saving_restored_data(bench)
     result = bench.run_command()
     assert result.done
     assert "pass the same --snapshot again" in result.caution

@@ -28,6 +28,7 @@ def bench(request, tmp_path):
 
 
 def test_a_restore_replaces_the_data_and_can_be_undone_while_the_old_task_still_runs(bench):
+    bench.write_before_fence("last")
     result = bench.run_command()
     assert (result.done, bench.read_keys()) == (True, {"precious"})
     assert len(bench.stopping) == 1
@@ -35,7 +36,7 @@ def test_a_restore_replaces_the_data_and_can_be_undone_while_the_old_task_still_
     assert assess_health(bench.observe(), bench.policy).decision is Decision.PROCEED
 
     assert bench.run_command(result.undo.location).done
-    assert bench.read_keys() == {"later"}
+    assert bench.read_keys() == {"later", "last"}
     assert len(bench.list_clusters_with_quorum()) == 1
     assert len(bench.stopping) == 2
 

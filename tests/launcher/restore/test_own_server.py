@@ -19,6 +19,7 @@ def test_a_server_that_cannot_pause_is_told_so_before_anything_changes(monkeypat
         lambda disk: {key: value for key, value in build_status(disk).items() if key != "hold"},
     )
     assert "requires PUT /raft/hold" in bench.run_command().plan.reason
+    assert not bench.build_recovery().stop_writes("", 900).is_possible
     assert (len(bench.observe().voters), bench.read_keys()) == (3, {"later"})
 
 

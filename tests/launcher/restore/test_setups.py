@@ -10,6 +10,7 @@ from quorumshift.domain.version_numbers import parse_version
 from quorumshift_rehearsal.programs.etcd import find_etcd
 from tests.launcher.restore.bench import AFTER, GARBAGE, GOOD, LAMBDA_SECONDS, Killed
 from tests.launcher.restore.real import launch_bench
+from tests.launcher.secure import build_secure_variables
 from tests.launcher.tasks import b64, build_etcdctl_command, run_command
 from tests.rehearsal.fleet import until
 
@@ -35,8 +36,10 @@ def enable_authentication(bench, password):
 def restore_and_regrow(bench):
     """Return the restore's result, once every task is a healthy voter again."""
     bench.delete_a_key_after_a_snapshot()
+    bench.write_before_fence("the last write")
     result = bench.run_command()
     assert (result.done, bench.read_keys()) == (True, {"precious"}), result.failure
+    assert b"the last write" in bench.bucket.saved[result.undo.location]
     for address in list(bench.stopping):
         bench.end_task(address)
     bench.regrow()
@@ -58,6 +61,22 @@ def test_a_cluster_with_tls_and_a_password_is_restored(tmp_path, authority):
     with launch_bench(tmp_path, **authority, **LOGIN) as bench:
         enable_authentication(bench, "secret")
         assert restore_and_regrow(bench).caution == ""
+
+
+def test_the_last_writes_are_saved_with_the_starters_tls_and_logins(tmp_path):
+    with launch_bench(tmp_path, **build_secure_variables()) as bench:
+        assert restore_and_regrow(bench).caution == ""
+
+        bench.write_before_fence("the final write")
+        final = bench.save("s3://kept/final/2027-01-15/final-080000.db")
+        assert bench.build_recovery().stop_writes(final, LAMBDA_SECONDS).location == final
+        assert b"the final write" in bench.bucket.saved[final]
+        assert not bench.list_clusters_with_quorum()
+
+        recovery = bench.build_recovery()
+        assert recovery.recover(recovery.plan().confirmation_key, LAMBDA_SECONDS).done
+        bench.regrow()
+        assert bench.read_keys() == {"precious", "the final write"}
 
 
 def test_the_launcher_of_an_old_release_recovers_a_lost_quorum_but_does_not_overwrite(tmp_path):

@@ -4,6 +4,7 @@ Each test runs this module as a program, because a process can hold only one sim
 """
 
 import contextlib
+import re
 import subprocess
 import sys
 import threading
@@ -53,6 +54,8 @@ snapshot_days = 30
         ("survive_disasters", "hashicorp", "codedeploy"),
         ("survive_disasters", "openraft", "codedeploy"),
         ("survive_disasters", "hashicorp", "rolling"),
+        ("keep_the_last_writes", "hashicorp", "codedeploy"),
+        ("keep_the_last_writes", "hashicorp", "rolling"),
         ("keep_the_last_good_copy", "snapshot omits a key", "codedeploy"),
         ("reject_a_bad_leader", "version 2 fails as the leader", "codedeploy"),
         ("roll_back_late", "hashicorp", "codedeploy"),
@@ -109,6 +112,37 @@ class OwnService(Service):
                 done.set()
             writer.result()
 
+    @contextlib.contextmanager
+    def writing_until_refused(self, prefix):
+        """Write new keys to the leader, and yield the list of those that it has acknowledged."""
+        statuses = {
+            task.address: post(task.address, 8081, "/raft/status", {}, 10, method="GET").body
+            for task in self.list_running()
+        }
+        (leader,) = (address for address, one in statuses.items() if one["id"] == one["leader"])
+        keys, done = [], threading.Event()
+
+        def write():
+            with contextlib.suppress(CallFailed):
+                while not done.wait(0.02):
+                    key = f"{prefix}-{len(keys)}."
+                    body = {"value": "paid"}
+                    if not post(leader, 8080, f"/kv/{key}", body, 10, method="PUT").ok:
+                        return
+                    status = post(leader, 8081, "/raft/status", {}, 10, method="GET").body
+                    if (status.get("hold") or {}).get("paused"):
+                        return  # it may have forwarded this write to a restored cluster
+                    keys.append(key)
+
+        with ThreadPoolExecutor(1) as pool:
+            writer = pool.submit(write)
+            try:
+                wait_until(lambda: keys, "a write")
+                yield keys
+            finally:
+                done.set()
+            writer.result()
+
     def list_running(self):
         return [task for task in self.account.ecs.tasks() if task.pid]
 
@@ -157,6 +191,27 @@ def survive_disasters(account, terminal):
     assert service.get("second") == "paid"
     service.wait_until_whole()
     assert "Data matches on 3 members" in terminal.run("quorumshift verify")
+
+
+def keep_the_last_writes(account, terminal):
+    """An undone restore and a final snapshot have every write of a steady client."""
+    service = install(account, terminal)
+    location = terminal.run_for_json("quorumshift snapshot")[0]["snapshot"]["location"]
+    with service.writing_until_refused("before-restore") as keys:
+        output = terminal.run(
+            f"quorumshift recover --snapshot {location} --overwrite --confirm orders"
+        )
+    service.wait_until_whole()
+    undo = re.search("quorumshift recover .* --overwrite", output.partition("To undo")[2])[0]
+    terminal.run(f"{undo} --confirm orders")
+    assert {service.get(key) for key in keys} == {"paid"}
+    service.wait_until_whole()
+
+    with service.writing_until_refused("before-uninstall") as keys:
+        removal = terminal.run_for_json("quorumshift uninstall --yes --delete-service orders")
+    bucket, _, name = removal["snapshot"].removeprefix("s3://").partition("/")
+    final = account.world.client("s3").get_object(Bucket=bucket, Key=name)["Body"].read()
+    assert [key for key in keys if key.encode() not in final] == []
 
 
 def keep_the_last_good_copy(account, terminal):
@@ -273,6 +328,8 @@ def main(scenario, program, engine, folder, terminal_class=Terminal):
     elif scenario != "survive_disasters":
         waits = ("deployment.", "raft.", "trial.", "alarms.")
         terminal.edit_configuration({k: v for k, v in SETTINGS.items() if k.startswith(waits)})
+    if scenario == "keep_the_last_writes":  # so that the stacks have no deletion protection
+        terminal.edit_configuration({"environment.name": "dev"})
     with EmptyAccount(terminal, command=(command,)) as account:
         account.aws.schedules.hold(account.configuration.names.backup)  # the test fires it
         client = account.world.client

@@ -8,6 +8,7 @@ command.
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
+from quorumshift.adapters.aws.functions import RecoverFunction
 from quorumshift.cli.commands.install.blue_green_state import (
     check_no_deployment,
     copy_with_deployed_configuration,
@@ -20,11 +21,14 @@ from quorumshift.cli.commands.install.unfinished import has_never_served
 from quorumshift.cli.service import Service, tell
 from quorumshift.cli.snapshot_saving import describe_final_snapshot, save_snapshot
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
+from quorumshift.domain.recovery.quorum_recovery import WriteStop
 from quorumshift.domain.snapshots.occasions import Occasion
+from quorumshift.function_specs import MAX_LAMBDA_TIMEOUT_SECONDS, build_configured_specs
 from quorumshift.install import creation, final_snapshot, removal_checks
 from quorumshift.install.changes import Obstacle, ResourceChange, StackEnding
 from quorumshift.install.service_stacks import LOAD_BALANCER, ServiceStacks
 from quorumshift.install.teardown import Teardown
+from quorumshift.names import RECOVER
 from quorumshift.report.read.fleet import why_uninstall_must_wait
 
 _SKIP_SNAPSHOT_HINT = "To continue without one, add --no-snapshot."
@@ -83,17 +87,25 @@ class _Removal:
         installer.show_changes(changes)
         if obstacles := self._list_obstacles():
             return installer.refuse(obstacles)
-        tell(self._describe_consequences())
-        if ending := installer.confirm("Delete the stacks?"):
-            return installer.print_result(ending, changes, "Nothing was changed.")
+        teardown = Teardown(self._service.wiring, installer.stacks, self._installed)
         try:
-            snapshot = save_snapshot(self._service, Occasion.FINAL) if self._wants_snapshot else ""
+            stop = self._request_write_stop()
+            tell(self._describe_consequences(can_stop_writes=stop.is_possible))
+            if ending := installer.confirm("Delete the stacks?"):
+                return installer.print_result(ending, changes, "Nothing was changed.")
+            # Saving first means that a copy exists before the cluster shrinks to one node.
+            snapshot = stop.location
+            if self._wants_snapshot and not snapshot:
+                snapshot = save_snapshot(self._service, Occasion.FINAL)
+            # The answer and the snapshot can take a long time.
+            if obstacles := self._check_idle() or self._check_still_unused():
+                return installer.refuse(obstacles)
+            if stop.is_possible and self._installed.pipeline:
+                with teardown.quietly(self._installed.pipeline):
+                    snapshot = self._save_last_writes(snapshot)
         except ObservationFailed as error:
             reason = f"Could not save the final snapshot: {error}. {_SKIP_SNAPSHOT_HINT}"
             return installer.refuse([Obstacle(reason)])
-        # The answer and the snapshot can take a long time.
-        if obstacles := self._check_idle() or self._check_still_unused():
-            return installer.refuse(obstacles)
         if snapshot:
             final_snapshot.record_final_snapshot(installer.bucket, snapshot)
         elif self._earlier_snapshot:
@@ -103,9 +115,36 @@ class _Removal:
         kept_logs = creation.list_kept_log_groups(installer.stacks, self._installed)
         tell(SLOW_DELETION_NOTE)
         with installer.explain_interruption():
-            retained = Teardown(self._service.wiring, installer.stacks, self._installed).run()
+            retained = teardown.run()
         delete_bucket(installer)
         return self._print_result(changes, list(dict.fromkeys(retained + kept_logs)), snapshot)
+
+    def _request_write_stop(self, location: str = "") -> WriteStop:
+        """See ``QuorumRecovery.stop_writes``. A service that is kept continues to accept writes.
+        The Lambda function of an earlier release replies with a plan, which counts as a no."""
+        service = self._service
+        if not (
+            self._wants_snapshot
+            and self._installed.owns_service
+            and service.configuration.raft.recovery_port
+            and RECOVER in build_configured_specs(service.configuration)
+        ):
+            return WriteStop()
+        lambdas = service.client("lambda", MAX_LAMBDA_TIMEOUT_SECONDS)
+        return RecoverFunction(lambdas, service.names, tell).stop_writes(location)
+
+    def _save_last_writes(self, location: str) -> str:
+        """Stop the writes, update the final snapshot, and return its location. Raises
+        ``ObservationFailed``."""
+        tell(
+            "Stopping the cluster's writes, and saving the last ones. If this command doesn't "
+            "finish, run it again. To keep the service instead, run `quorumshift recover`, after "
+            "`quorumshift install` if the deployment stack is gone."
+        )
+        stop = self._request_write_stop(location)
+        if not stop.location:
+            raise ObservationFailed(f"it would lack the last writes. {stop.failure.rstrip('.')}")
+        return stop.location
 
     @property
     def _wants_snapshot(self) -> bool:
@@ -197,7 +236,7 @@ class _Removal:
             return [Obstacle("A handover is changing the voters. Try again in a few minutes.")]
         return []
 
-    def _describe_consequences(self) -> str:
+    def _describe_consequences(self, *, can_stop_writes: bool) -> str:
         if self._has_never_served:
             return (
                 f"The creation of service {self._name} never finished, and it has no healthy task. "
@@ -208,7 +247,9 @@ class _Removal:
         if not self._installed.owns_service:
             return f"The service {self._name} keeps running, but loses its locks and its pipeline."
         backup = self._describe_earlier_snapshot() or "No final snapshot will be saved."
-        if self._wants_snapshot:
+        if can_stop_writes:
+            backup = "The cluster first stops accepting writes, and a final snapshot is saved."
+        elif self._wants_snapshot:
             backup = "A final snapshot is saved first. Stop your clients, or later writes are lost."
         return f"This DELETES the service {self._name} and its data. {backup}"
 

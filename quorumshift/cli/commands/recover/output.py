@@ -99,9 +99,8 @@ def _describe_undo(result: Recovered, options: argparse.Namespace) -> str:
     if result.undo is None:
         return ""
     return (
-        f"To undo the restore, run the command below. It would miss every write since the safety "
-        f"snapshot ({result.undo.saved_at}): the last ones that the old cluster accepted, and all "
-        "that the restored cluster accepts.\n"
+        "To undo the restore, run the command below. It restores the safety snapshot, and discards "
+        "the writes that the restored cluster has accepted.\n"
         f"  {build_restore_command(result.undo.location, options)}"
     )
 

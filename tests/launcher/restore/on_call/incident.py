@@ -199,9 +199,20 @@ class Incident:
         offer = re.search(r"add (--snapshot \S+) to see the restore steps", text)
         if offer and "\n1. " not in self.bench.ask_colleague(f"{RECOVER} {offer[1]}").text:
             self._problems.append(f"the advice to {offer[0]} was refused")
+        if undo := re.search(r"To undo the restore, .* --snapshot (\S+)", text):
+            self._check_undo(undo[1], flatten(self.transcript) + text)
         claims_cluster = "is now the leader" in text or "the cluster has its previous data" in text
         if claims_cluster and not self.bench.list_clusters_with_quorum():
             self._problems.append(f"`{output.command}` reports a cluster that doesn't work")
+
+    def _check_undo(self, location, told):
+        """The safety snapshot must have every write that is gone, unless a loss was reported."""
+        if _RESTART_LOSS.search(told) or "may lack the last writes" in told:
+            return
+        snapshot, keys = self.bench.bucket.saved[location], self.bench.read_keys()
+        gone = (key for key in self._acknowledged if key not in keys)
+        if not all(self.bench.holds(snapshot, key) for key in gone):
+            self._problems.append("undoing the restore would lose an acknowledged write")
 
     def _check_not_refused(self, output, steps):
         """Plain ``recover`` may change nothing if it gives another step. No other command may."""

@@ -11,7 +11,7 @@ import json
 import re
 import shlex
 import tempfile
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 from types import SimpleNamespace
 from unittest import mock
@@ -26,7 +26,7 @@ from quorumshift.names import RECOVER
 from quorumshift.report.read import blue_green, snapshots, status
 from quorumshift.report.read.live_service import LiveService
 from tasks.recover import run_recovery
-from tests.launcher.restore.bench import LAMBDA_SECONDS, Killed, Watched
+from tests.launcher.restore.bench import LAMBDA_SECONDS, Killed
 
 NAME = "orders"
 _get_parser = functools.cache(build_parser)
@@ -89,7 +89,6 @@ class Functions:
         number = f"{len(self._bench.bucket.saved):06}"
         name = re.sub(r"\d{6}", number, event["execution"]["name"], count=1)
         saver = self._bench.build_recovery().saver
-        saver = replace(saver, source=Watched(saver.source, self._bench))
         location, _ = saver.save(f"2027-01-15/{name}.db", LAMBDA_SECONDS, event["address"])
         return {"location": location}
 

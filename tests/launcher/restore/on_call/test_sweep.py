@@ -98,6 +98,10 @@ def hide_the_safety_snapshot(monkeypatch):
     monkeypatch.setattr(snapshots, "_name_newer_safety_snapshot", lambda *_: ())
 
 
+def skip_the_second_save(monkeypatch):
+    monkeypatch.setattr(overwriter.Overwriter, "_save_old_data", lambda *_, **__: "")
+
+
 def restore_beside_a_silent_task(monkeypatch):
     plan_restore = recover.plan_restore
 
@@ -113,6 +117,7 @@ PLANTED = {
     never_name_a_task_to_stop: "was refused",
     hide_the_targets_writes: "was acknowledged and is gone",
     hide_the_safety_snapshot: "has lost writes, and was not named",
+    skip_the_second_save: "would lose an acknowledged write",
     restore_beside_a_silent_task: "two clusters acknowledged a write",
 }
 
