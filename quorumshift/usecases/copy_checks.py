@@ -134,9 +134,9 @@ class CopyChecks:
         return StepResult(reason, copies_differ=True)
 
     def is_rollback_test_due(self, step: Step, cluster: ClusterObservation) -> bool:
-        """Whether this step of a handover to green removes the last blue voter."""
-        blue = [node.address for node in cluster.voters if node.colour is Colour.BLUE]
-        is_last = step.kind in _REMOVALS and blue == [step.address]
+        """Whether this step of a handover to green leaves no blue voter."""
+        blue = {node.address for node in cluster.voters if node.colour is Colour.BLUE}
+        is_last = step.kind in _REMOVALS and blue <= {step.address}
         return is_last and self.capabilities.has_own_snapshots
 
     def test_rollback(self, deployment: Deployment, cluster: ClusterObservation) -> StepResult:
@@ -175,6 +175,9 @@ class CopyChecks:
         ]
         if not self.tester:
             return RestoreReply(RestoreStatus.MISSING, "this server's API has no test restore")
+        # A failed voter must lose its vote without delay.
+        if not any(node.colour is Colour.BLUE for node in health.healthy):
+            return RestoreReply(RestoreStatus.MISSING, "the last old voter had failed")
         if not (green and idle):
             return RestoreReply(RestoreStatus.MISSING, "no old task was free to run the test")
         # Without leadership transfer, the last blue voter still leads.

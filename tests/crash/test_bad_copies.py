@@ -1,11 +1,13 @@
 """Tests how blue/green treats a team's own server whose snapshots lose data."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.snapshots.restore_test import RestoreReply, RestoreStatus
 from quorumshift.report.read.blue_green import diagnose
@@ -242,8 +244,9 @@ def test_a_test_that_cannot_run_is_reported(build, reply, seconds, request_keys,
     assert "not checked that the old version can read the new snapshots" in world.told
 
 
-def test_in_a_late_rollback_the_failed_release_refills_only_the_first_old_task(build):
-    world = build()
+@pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
+def test_in_a_late_rollback_the_failed_release_refills_only_the_first_old_task(build, engine):
+    world = build(engine=engine)
     world.roll_back_late()
     assert world.ends() == ("RolledBack", {*BLUE})
     leaders = [leader for step, at, leader in world.steps if step == "admit" and at in BLUE]
@@ -314,6 +317,26 @@ def test_between_deployments_a_bad_copy_causes_one_alert_and_no_churn(build, ref
     assert changes == ["remove", "admit"]
     assert sum("do not stop the leader" in " ".join(text.split()) for text in world.messages) == 1
     assert world.leader == BLUE_1
+
+
+@pytest.mark.parametrize(
+    ("cluster", "tests", "note"),
+    [
+        pytest.param("leader b1", [("g1", "b2")], "", id="no leadership transfer"),
+        pytest.param("leader g2; silent b1", [], "had failed", id="the last old voter hangs"),
+        pytest.param("leader g2; unlisted b1", [], "had failed", id="it has stopped"),
+        pytest.param("leader g2; unlisted b2 b3", [], None, id="blue can't take the votes back"),
+    ],
+)
+def test_which_nodes_test_the_rollback(cluster, tests, note):
+    seen, sent = Sketch(f"voters b1 g1 g2 g3; {cluster}").seen, []
+    tester = SimpleNamespace(test_copy=lambda *request: sent.append(request[:2]) or READS)
+    clock = SimpleNamespace(now=lambda: 0, sleep=lambda seconds: None)
+    checks = CopyChecks(None, replace(ETCD, has_own_snapshots=True), clock, Policy(), tester)
+    assert checks.is_rollback_test_due(Step(StepKind.END, "b1", "id-b1", "task/b1", ""), seen)
+    result = checks.test_rollback(Deployment("d-1", DeploymentStatus.RUNNING), seen)
+    assert (sent, result.refused) == (tests, "")
+    assert note in result.rollback_test if note else result.rollback_test == note
 
 
 def test_a_bad_copy_is_better_than_none_if_every_voter_is_stopping():
