@@ -9,10 +9,19 @@ from pathlib import Path
 
 import pytest
 
+from quorumshift.adapters.access import Access
+from quorumshift.servers.http.control import HttpRaft
+from quorumshift.servers.http.snapshots import HttpSnapshots
 from tests.docs.blocks import ROOT
 from tests.servers.examples import faulty_releases as releases
 from tests.servers.examples.test_from_a_repository import run_canary
-from tests.servers.examples.test_starter import ROLLED_BACK, OwnService, install
+from tests.servers.examples.test_starter import (
+    GUARDED,
+    ROLLED_BACK,
+    OwnService,
+    install,
+    stop_after_the_handover,
+)
 from tests.service_lifecycle.terminal import Terminal
 
 TRAFFIC_MOVED = "green 100%"
@@ -32,6 +41,8 @@ BUILDERS = {
         ("refuse_lossy_releases", "openraft", "ecs"),
         ("repair_spoiled_backups", "openraft", "codedeploy"),
         ("accept_the_loss", "hashicorp", "ecs"),
+        ("roll_back_from_a_lossy_writer", "openraft", "codedeploy"),
+        ("refuse_a_lossy_reader_with_a_guard", "hashicorp", "rolling"),
         ("keep_uncompared_copies", "no-checksums", "codedeploy"),
     ],
 )
@@ -100,6 +111,46 @@ def accept_the_loss(account, terminal, _):
     assert "Data matches on 3 members" in terminal.run("quorumshift verify")
 
 
+def roll_back_from_a_lossy_writer(account, terminal, _):
+    """A lossy leader must not refill the old tasks, although its log starts after the first one
+    left. The release first passes its tests because the key doesn't exist yet, and then because of
+    the override."""
+    terminal.edit_configuration({"deployment.termination_wait_minutes": 120})
+    service = install(account, terminal)
+    snapshots = HttpSnapshots(HttpRaft(8081), 8081, Access())
+
+    def count_whole_copies(addresses):
+        service.wait_until_whole()
+        return sum(b"first" in b"".join(snapshots.snapshot(one, 60)) for one in addresses)
+
+    with service.writing():
+        old = stop_after_the_handover(service, terminal, key="first")
+        terminal.run("quorumshift watch", ROLLED_BACK)
+        assert count_whole_copies(old) == 3
+        deploy(terminal, releases.LOSSY_WRITER, ROLLED_BACK, "--accept-data-loss")
+        assert count_whole_copies(old) == 3
+
+
+def refuse_a_lossy_reader_with_a_guard(account, terminal, _):
+    """The guard runs no test, so the new node has to refuse the leader's snapshot. Then follow the
+    manual's two ways past a running release that spoils its snapshots."""
+    service = install(account, terminal)
+    service.put("first")
+    old_tasks = account.list_tasks().keys()
+    with service.writing():
+        output = deploy(terminal, releases.LOSSY_READER, ROLLED_BACK)
+    assert "refused the leader's snapshot" in output.partition("Rolled back to")[2]
+    assert "promote" not in output
+    assert old_tasks <= account.list_tasks().keys()
+    assert service.get("first") == "paid"
+
+    service.put("rare")
+    deploy(terminal, releases.REPAIRING)
+    assert (service.get("first"), service.get("rare")) == ("paid", "paid")
+    assert "share no checksum format" in deploy(terminal, releases.NEW_FORMAT)
+    assert service.get("first") is None
+
+
 def keep_uncompared_copies(account, terminal, _):
     """Follow the advice of the failed installation, which gives the file of an existing server."""
     output = terminal.run("quorumshift install --yes", 1)
@@ -136,6 +187,14 @@ def main(scenario, program, engine, folder):
     if engine == "ecs":
         del settings["deployment.termination_wait_minutes"]
         settings |= {"deployment.engine": "ecs", "deployment.config": "blue-green"}
+    if engine == "rolling":
+        terminal.file.write_text(GUARDED)
+        settings = {
+            "deployment.node_minutes": 1,
+            "deployment.node_bake_seconds": 0,
+            "raft.stabilisation_seconds": 1,
+            "raft.checksums": True,
+        }
     terminal.edit_configuration(settings)
     with EmptyAccount(terminal, command=(command,)) as account:
         client = account.world.client

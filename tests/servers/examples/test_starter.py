@@ -235,7 +235,7 @@ def reject_a_bad_leader(account, terminal):
     assert service.get("first") == "paid"
 
 
-def stop_after_the_handover(service, terminal, options=""):
+def stop_after_the_handover(service, terminal, options="", key="second"):
     """Deploy version 2, compact its log so that the old tasks need a snapshot, and stop it."""
     old = {task.address for task in service.list_running()}
     terminal.run(f"quorumshift deploy --image v2 --yes --no-wait {options}")
@@ -248,7 +248,7 @@ def stop_after_the_handover(service, terminal, options=""):
     wait_until(has_only_new_voters, "the last old voter to leave")
     for number in range(40):
         service.put("large", f"{number:x<1000000}")
-    service.put("second")
+    service.put(key)
     terminal.run("quorumshift snapshot --save")
     terminal.run("quorumshift stop --no-wait")
     return old

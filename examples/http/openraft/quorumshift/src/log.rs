@@ -9,8 +9,8 @@ use openraft::{EntryPayload, LogState, RaftLogReader};
 
 use crate::types::{Entry, LogId, Proposal, Types, Vote};
 
-/// How much of the log to keep. If a rollback comes within this many bytes of writes, the old
-/// members catch up from the log, and don't need a snapshot from the faulty version.
+/// How much of the log to keep. If a rollback comes within this many bytes of writes, the last old
+/// member to leave catches up from the log, and doesn't need a snapshot from the faulty version.
 const RETAINED_BYTES: usize = 64 << 20;
 /// Keeps a batch of large entries from exceeding the transport's timeout.
 const BATCH_BYTES: usize = 1 << 20;
