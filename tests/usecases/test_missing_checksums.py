@@ -16,7 +16,9 @@ from quorumshift.domain.rules import Rule
 from quorumshift.registry import server_kind
 from quorumshift.usecases.cluster_warnings import ClusterWarnings
 from quorumshift.usecases.observer import HealthCheck
+from quorumshift.usecases.periodic import Alerter
 from quorumshift.usecases.verify_raft import RaftVerifier
+from tasks import keep
 from tests.domain.cluster_builder import cluster
 
 SITUATIONS = pytest.mark.parametrize(
@@ -89,6 +91,22 @@ def test_a_warning_says_why(lacks_checksum, declines_backups, is_kept):
     warnings = ClusterWarnings(raft=None, wants_checksums=not declines_backups)
     found = warnings.find(lambda: observe(lacks_checksum))
     assert [warning.code for warning in found] == [NO_CHECKSUMS] * is_kept
+
+
+def test_the_alert_is_not_repeated_on_later_days(monkeypatch):
+    sent, notices = set(), []
+    record = SimpleNamespace(was_sent=sent.__contains__, claim=sent.add)
+    app = SimpleNamespace(
+        warnings=ClusterWarnings(raft=None, wants_checksums=True),
+        observer=SimpleNamespace(observe=lambda deployment: observe(lacks_checksum=True)),
+        messages=SimpleNamespace(service="orders"),
+        alerter=Alerter("orders", SimpleNamespace(notify=notices.append), record),
+        clock=SimpleNamespace(now=iter((0, 86_400, 864_000)).__next__),
+    )
+    monkeypatch.setattr(keep, "wiring", lambda: app)
+    for _ in range(3):
+        keep.send_warnings()
+    assert ["POST /raft/checksum" in notice.message for notice in notices] == [True]
 
 
 def test_only_an_explicit_zero_declines_backups():

@@ -24,6 +24,7 @@ from tests.servers.examples.test_starter import (
 )
 from tests.service_lifecycle.terminal import Terminal
 
+REFUSED = 4
 TRAFFIC_MOVED = "green 100%"
 BUILDERS = {
     "hashicorp": releases.build_hashicorp_releases,
@@ -164,7 +165,8 @@ def keep_uncompared_copies(account, terminal, _):
     tasks = account.list_tasks().keys()
     assert run_canary(account) == "Skipped"
     assert account.list_tasks().keys() == tasks
-    assert "the server has no checksums" in terminal.run("quorumshift history")
+    assert "the server has no checksums" in terminal.run("quorumshift watch", REFUSED)
+    service.wait_for_alert("canary and zone rebalancing won't run")
     assert "canary and zone rebalancing won't run" in terminal.run("quorumshift status")
 
     output = deploy(terminal, "v2")
