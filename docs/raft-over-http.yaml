@@ -264,6 +264,9 @@ paths:
                   fresh:
                     type: boolean
                     description: Whether the task has never seen a cluster. It defaults to the opposite of `data`.
+                  restored:
+                    $ref: "#/components/schemas/Checksums"
+                    description: Of the state that the last `/restore` loaded, so that `recover` can report a snapshot that lacks data.
   /bootstrap:
     post:
       operationId: bootstrap

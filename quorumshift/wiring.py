@@ -809,13 +809,18 @@ class Wiring:
 
     @property
     def _restore_checks(self) -> RestoreChecks | None:
+        from quorumshift.adapters.control_port import RecoveryPort
         from quorumshift.usecases.restore_checks import RestoreChecks
 
         if not (self.settings.snapshots and self.settings.recovery_port):
             return None
         can_inspect = hasattr(self.raft, "read_snapshot_version")
         inspector = cast("RestoreInspector", self.raft) if can_inspect else None
-        return RestoreChecks(inspector, self._saved, self.fetch_launchers)
+        port = RecoveryPort(self.settings.recovery_port)
+        fetch_restored = port.fetch_restored_checksums if self.server_kind.is_own_code else None
+        return RestoreChecks(
+            inspector, self._saved, self.fetch_launchers, fetch_restored=fetch_restored
+        )
 
     @property
     def _overwriter(self) -> Overwriter | None:

@@ -10,6 +10,7 @@ from quorumshift.domain.reconciler.bootstrap import BootstrapRecord, Statuses, T
 from quorumshift.domain.recovery.launchers import Launcher, Launchers
 from quorumshift.domain.serialization import to_json
 from quorumshift.domain.snapshots.memory import TIMEOUT_ADVICE
+from quorumshift.domain.snapshots.restore_test import Checksums, parse_checksums
 from quorumshift.domain.version_numbers import parse_version
 
 _TIMEOUT_SECONDS = 5.0
@@ -132,6 +133,10 @@ class RecoveryPort:
             except CallFailed as error:
                 raise Transient(f"{error_prefix}: {error}") from None
         self._post_once(error_prefix, address, "/restore", Upload(size, pieces), seconds)
+
+    def fetch_restored_checksums(self, address: str) -> Checksums:
+        """Return the checksums of the state that the task has restored, if it reports them."""
+        return parse_checksums((self._fetch_member(address) or {}).get("restored"))
 
     def fetch_launchers(self, addresses: Sequence[str]) -> Launchers:
         """Return what each task's launcher reports, or ``None`` without a valid response."""

@@ -272,6 +272,8 @@ class QuorumRecovery:
         result = self._regrow(result)
         if self.checks and result.plan.snapshot:
             self.checks.record_completion(CompletedRestore(result.plan.snapshot, self.clock.now()))
+            data_loss = self.checks.explain_data_loss(result.plan.snapshot, address)
+            result = replace(result, data_loss=data_loss)
         if write_error and not result.rejects_writes:
             text = f"A test write to {address} failed ({write_error}). Check the task's logs."
             result = replace(result, rejects_writes=text)

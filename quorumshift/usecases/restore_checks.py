@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.errors import SnapshotFailed
+from quorumshift.domain.errors import SnapshotFailed, Transient
 from quorumshift.domain.recovery.launchers import (
     REBUILD_ADVICE,
     Launchers,
@@ -28,6 +28,7 @@ from quorumshift.domain.snapshots.refusals import (
     why_over_quota,
     why_too_new,
 )
+from quorumshift.domain.snapshots.restore_test import Checksums, SnapshotHeader, checksums_differ
 from quorumshift.domain.snapshots.retention import HOUR_SECONDS, SavedSnapshot, parse_saved_at
 from quorumshift.domain.text import as_sentence
 from quorumshift.logs import logger
@@ -40,13 +41,16 @@ class RestoreChecks:
     """``raft`` is ``None`` if the snapshots are opaque. ``fetch_launchers`` takes the tasks'
     addresses. It's ``None`` for an image without our launcher. ``choices`` records the restores of
     snapshots that the operator named. It's kept outside the bucket, because it's needed when a
-    snapshot couldn't be saved there. ``completed`` records every restore that has succeeded."""
+    snapshot couldn't be saved there. ``completed`` records every restore that has succeeded.
+    ``fetch_restored`` takes the restored task's address. It's ``None`` unless the team writes the
+    server."""
 
     raft: RestoreInspector | None
     snapshots: SnapshotStore
     fetch_launchers: Callable[[Sequence[str]], Launchers] | None = None
     choices: Journal[RestoreChoice] | None = None
     completed: Journal[CompletedRestore] | None = None
+    fetch_restored: Callable[[str], Checksums] | None = None
 
     def record_choice(self, choice: RestoreChoice) -> None:
         """Record a restore before it replaces any data. A failure must not prevent the restore."""
@@ -62,6 +66,27 @@ class RestoreChecks:
                 self.completed.write(restore)
         except Exception as error:  # noqa: BLE001 # only `history` reads it
             logger.warning("The restore will be missing from the history: %s", error)
+
+    def explain_data_loss(self, snapshot: SavedSnapshot, address: str) -> str:
+        """Return a warning if the task didn't get the data that the snapshot was taken from. By
+        then the cluster is serving, so a check that can't run is no error."""
+        if not (restored := self.fetch_restored(address) if self.fetch_restored else {}):
+            return ""
+        try:
+            header = next(self.snapshots.read(snapshot.location), b"")
+        except (SnapshotFailed, Transient) as error:
+            logger.warning("The restored data was not compared with the original: %s", error)
+            return ""
+        if not (
+            isinstance(header, SnapshotHeader) and checksums_differ(header.checksums, restored)
+        ):
+            return ""
+        return (
+            "DATA IS MISSING OR WRONG: the restored data has a different checksum than the cluster "
+            f"had when {snapshot.location} was taken. Either the version that saved it left data "
+            "out, or the running version misreads it. Keep that snapshot, and fix your snapshot "
+            "code. Then restore it again, or an earlier one, with `quorumshift recover --snapshot`."
+        )
 
     def review(
         self, plan: RecoveryPlan, cluster: ClusterObservation, *, is_default: bool

@@ -145,6 +145,8 @@ class Recovered:
     rejects_writes: str = ""
     """Why the cluster rejects writes although it has a quorum, and what to do. It's empty if the
     server reports no such problem."""
+    data_loss: str = ""
+    """A warning if the restored data isn't what the snapshot was taken from."""
 
 
 @dataclass(frozen=True, slots=True)

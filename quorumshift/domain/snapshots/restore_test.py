@@ -10,6 +10,7 @@ If ``reloaded`` differs from ``loaded``, the tested release is at fault. If ``lo
 ``original``, it may be either release, so a node of the running one gets the same backup.
 """
 
+import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum, auto
@@ -26,6 +27,8 @@ TEST_RECORD_KEY = "last-test-restore.txt"
 UNCHECKED = "unchecked"
 """The key under which a hook's evidence has a sentence that the deployment's result repeats."""
 OVERRIDE = "--accept-data-loss (accept-data-loss in the workflow, acceptDataLoss in a request)"
+_MAX_STORED_BYTES = 1900
+"""S3 allows 2 KB of metadata (Amazon S3 User Guide, "User-defined object metadata")."""
 _SPOILED_MANUAL = "`quorumshift manual servers/copies#the-running-version-spoils-its-backups`"
 
 
@@ -78,12 +81,14 @@ class RestoreReply:
     @property
     def misses_original(self) -> bool:
         """Whether the node has shown that it doesn't get the original state from the snapshot."""
-        return self.status is RestoreStatus.UNREADABLE or _differ(self.original, self.loaded)
+        return self.status is RestoreStatus.UNREADABLE or checksums_differ(
+            self.original, self.loaded
+        )
 
     @property
     def spoils_snapshots(self) -> bool:
         """Whether the node has shown that its own snapshots don't restore."""
-        return self.status is RestoreStatus.BROKEN or _differ(self.loaded, self.reloaded)
+        return self.status is RestoreStatus.BROKEN or checksums_differ(self.loaded, self.reloaded)
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,6 +99,20 @@ class RestoreVerdict:
     passed: bool
     reason: str
     is_proven: bool = False
+
+
+def parse_checksums(reported: object) -> Checksums:
+    """Return the ``Checksums`` in a node's JSON, or none if they're invalid. The values are hashed,
+    because they may reveal data and S3 doesn't encrypt metadata."""
+    import hashlib  # only here: it loads OpenSSL, which is slow
+
+    if not isinstance(reported, dict) or not all(isinstance(one, str) for one in reported.values()):
+        return {}
+    checksums = {
+        name: hashlib.sha256(json.dumps(value).encode()).hexdigest()[:32]
+        for name, value in reported.items()
+    }
+    return checksums if len(json.dumps(checksums)) <= _MAX_STORED_BYTES else {}
 
 
 def compute_test_seconds(size: int) -> float:
@@ -181,5 +200,6 @@ def _refuse(problem: str) -> RestoreVerdict:
     return RestoreVerdict(passed=False, reason=f"{problem}. To continue anyway, use {OVERRIDE}")
 
 
-def _differ(first: Checksums, second: Checksums) -> bool:
+def checksums_differ(first: Checksums, second: Checksums) -> bool:
+    """Whether the two have different values in a format that they share."""
     return any(first[name] != second[name] for name in first.keys() & second.keys())

@@ -14,10 +14,10 @@ from quorumshift.domain.snapshots.restore_test import (
     RestoreReply,
     RestoreStatus,
     SnapshotHeader,
+    parse_checksums,
 )
 from quorumshift.ports.raft import SnapshotSource
 from quorumshift.servers.http.control import STRANGERS, TOKEN, UNKNOWN_CALLS
-from quorumshift.servers.http.snapshots import parse_checksums
 
 TEST_RESTORE = "/raft/test-restore"
 _PROBE_SECONDS = 10.0

@@ -1,6 +1,5 @@
 """Downloads a snapshot from a team's own server (``GET /raft/snapshot``)."""
 
-import hashlib
 import json
 from collections.abc import Iterator
 from http import HTTPStatus
@@ -11,7 +10,7 @@ from quorumshift.adapters.access import Access
 from quorumshift.adapters.connection import CONNECT_SECONDS, NoReply
 from quorumshift.domain.errors import SnapshotFailed
 from quorumshift.domain.snapshots.integrity import SnapshotHash
-from quorumshift.domain.snapshots.restore_test import Checksums, SnapshotHeader
+from quorumshift.domain.snapshots.restore_test import Checksums, SnapshotHeader, parse_checksums
 from quorumshift.ports.raft import RaftControl
 from quorumshift.servers.http.control import STRANGERS, TOKEN, UNKNOWN_CALLS
 from quorumshift.servers.snapshots import CHUNK_BYTES, translate_download_errors
@@ -19,8 +18,6 @@ from quorumshift.servers.snapshots import CHUNK_BYTES, translate_download_errors
 SNAPSHOT = "/raft/snapshot"
 INDEX_HEADER = "Raft-Applied-Index"
 CHECKSUMS_HEADER = "Raft-Checksums"
-_MAX_STORED_BYTES = 1900
-"""S3 allows 2 KB of metadata (Amazon S3 User Guide, "User-defined object metadata")."""
 _STALL_SECONDS = 300.0
 """How long the node may be silent. It may write the whole snapshot to disk before it sends any."""
 
@@ -58,18 +55,6 @@ class HttpSnapshots:
                     yield piece
             if not trailer.matches:
                 raise NoReply(f"GET {SNAPSHOT} must end with the SHA-256 hash of its content")
-
-
-def parse_checksums(reported: object) -> Checksums:
-    """Return the ``Checksums`` in a node's JSON, or none if they're invalid. The values are hashed,
-    because they may reveal data and S3 doesn't encrypt metadata."""
-    if not isinstance(reported, dict) or not all(isinstance(one, str) for one in reported.values()):
-        return {}
-    checksums = {
-        name: hashlib.sha256(json.dumps(value).encode()).hexdigest()[:32]
-        for name, value in reported.items()
-    }
-    return checksums if len(json.dumps(checksums)) <= _MAX_STORED_BYTES else {}
 
 
 def _read_checksums(response: HTTPResponse) -> Checksums:

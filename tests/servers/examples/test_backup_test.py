@@ -42,6 +42,8 @@ BUILDERS = {
         ("refuse_lossy_releases", "openraft", "ecs"),
         ("repair_spoiled_backups", "openraft", "codedeploy"),
         ("accept_the_loss", "hashicorp", "ecs"),
+        ("report_a_lossy_recovery", "hashicorp", "codedeploy"),
+        ("report_a_lossy_recovery", "openraft", "codedeploy"),
         ("roll_back_from_a_lossy_writer", "openraft", "codedeploy"),
         ("refuse_a_lossy_reader_with_a_guard", "hashicorp", "rolling"),
         ("keep_uncompared_copies", "no-checksums", "codedeploy"),
@@ -150,6 +152,18 @@ def refuse_a_lossy_reader_with_a_guard(account, terminal, _):
     assert (service.get("first"), service.get("rare")) == ("paid", "paid")
     assert "share no checksum format" in deploy(terminal, releases.NEW_FORMAT)
     assert service.get("first") is None
+
+
+def report_a_lossy_recovery(account, terminal, _):
+    service = install(account, terminal)
+    for key, exit_code in (("first", 0), ("rare", 1)):
+        service.put(key)
+        terminal.run("quorumshift snapshot --save")
+        service.lose_tasks(3)
+        output = terminal.run("quorumshift recover --confirm orders", exit_code)
+        assert ("DATA IS MISSING OR WRONG" in output) is bool(exit_code)
+        service.wait_until_whole()
+    assert (service.get("first"), service.get("rare")) == ("paid", None)
 
 
 def keep_uncompared_copies(account, terminal, _):

@@ -17,11 +17,11 @@ from quorumshift.domain.snapshots.restore_test import (
     MAX_TESTED_BYTES,
     RestoreStatus,
     SnapshotHeader,
+    parse_checksums,
 )
 from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.servers.http import restore_test
 from quorumshift.servers.http.restore_test import HttpRestoreTester
-from quorumshift.servers.http.snapshots import parse_checksums
 from quorumshift.usecases.backup_test import BackupTest, find_missing_endpoint
 from tests.domain.cluster_builder import cluster
 

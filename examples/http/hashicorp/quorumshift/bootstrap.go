@@ -12,7 +12,11 @@ import (
 
 func (n *node) serveMember(w http.ResponseWriter, _ *http.Request) error {
 	data := n.hasData()
-	writeJSON(w, http.StatusOK, map[string]any{"node": n.process, "data": data, "fresh": !data && !n.seen.Load()})
+	reply := map[string]any{"node": n.process, "data": data, "fresh": !data && !n.seen.Load()}
+	if restored := n.restored.Load(); restored != nil {
+		reply["restored"] = restored
+	}
+	writeJSON(w, http.StatusOK, reply)
 	return nil
 }
 

@@ -39,7 +39,8 @@ type node struct {
 	id        atomic.Value           // a string: the member's ID, or the one that the next member will have
 	member    atomic.Pointer[member] // nil until the node founds or joins a cluster
 	restoring atomic.Bool
-	seen      atomic.Bool // whether the node has ever seen a cluster
+	restored  atomic.Pointer[checksums] // of the state that the last /restore loaded
+	seen      atomic.Bool               // whether the node has ever seen a cluster
 
 	acceptsDataLoss atomic.Bool // from an admission that says so until the promotion or the next admission
 	testing         sync.Mutex  // held during a test restore

@@ -125,6 +125,10 @@ func (n *node) restore(upload io.Reader) (_ *member, err error) {
 	if err := m.load(); err != nil {
 		return nil, err
 	}
+	n.restored.Store(nil)
+	if loaded, err := m.machine.instance.Load().computeChecksums(hashed); err == nil {
+		n.restored.Store(&loaded)
+	}
 	if err := m.start(); err != nil {
 		return nil, err
 	}

@@ -46,8 +46,9 @@ def add_to(command: Any) -> None:
     )
     command.epilog = (
         "exit codes: 0 the cluster has a quorum, and any confirmed restore succeeded; 1 couldn't "
-        "read the cluster's state, or the recovered node didn't start; 2 bad usage; 4 nothing was "
-        "changed (the output explains why); 130 interrupted."
+        "read the cluster's state, the recovered node didn't start, or the restored data has the "
+        "wrong checksum; 2 bad usage; 4 nothing was changed (the output explains why); 130 "
+        "interrupted."
     )
     command.add_argument(
         "--confirm",
@@ -168,7 +169,7 @@ def _confirm_and_recover(
         tell(output.describe_interruption(plan, saved, options))
         raise
     output.print_result(options, result)
-    if result.failure:
+    if result.failure or result.data_loss:
         return ExitCode.BROKEN
     return ExitCode.OK if result.done else ExitCode.REFUSED
 

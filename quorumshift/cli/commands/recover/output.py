@@ -77,7 +77,8 @@ def _format_result(result: Recovered, options: argparse.Namespace) -> str:
     else:
         paragraphs = [format_recovery_page(result.plan), _format_choices(result, options)]
     first, *others = paragraphs
-    return "\n\n".join(filter(None, (first, result.rejects_writes, result.caution, *others)))
+    problems = (result.data_loss, result.rejects_writes, result.caution)
+    return "\n\n".join(filter(None, (first, *problems, *others)))
 
 
 def _describe_recovered_cluster(result: Recovered) -> str:

@@ -32,7 +32,11 @@ pub fn routes<M: StateMachine>() -> Router<Arc<Node<M>>> {
 }
 
 async fn describe_node<M: StateMachine>(State(node): State<Arc<Node<M>>>) -> Json<Value> {
-    Json(json!({"node": node.id, "data": node.has_data(), "fresh": node.is_fresh()}))
+    let mut reply = json!({"node": node.id, "data": node.has_data(), "fresh": node.is_fresh()});
+    if let Some(restored) = &*node.restored.lock().unwrap() {
+        reply["restored"] = json!(restored);
+    }
+    Json(reply)
 }
 
 async fn bootstrap<M: StateMachine>(

@@ -1,11 +1,12 @@
 //! The state of the process, which outlives its Raft members.
 
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use std::sync::{Arc, RwLock};
+use std::sync::{Arc, Mutex, RwLock};
 use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
 
+use crate::checksums::Checksums;
 use crate::discovery::Directory;
 use crate::http::{Problem, retry_later};
 use crate::member::Member;
@@ -20,6 +21,8 @@ pub struct Node<M: StateMachine> {
     /// Locked by every request that may initialize or replace the member.
     pub lifecycle: tokio::sync::Mutex<()>,
     pub is_restoring: AtomicBool,
+    /// The checksums of the state that the last `/restore` loaded.
+    pub restored: Mutex<Option<Checksums>>,
     /// Locked during a restore test.
     pub testing: tokio::sync::Mutex<()>,
     member: RwLock<Arc<Member<M>>>,
@@ -34,6 +37,7 @@ impl<M: StateMachine> Node<M> {
             directory: Directory::default(),
             lifecycle: tokio::sync::Mutex::default(),
             is_restoring: AtomicBool::default(),
+            restored: Mutex::default(),
             testing: tokio::sync::Mutex::default(),
             member: RwLock::new(Arc::new(member)),
         })

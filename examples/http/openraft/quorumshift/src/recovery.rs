@@ -8,6 +8,7 @@ use axum::{Json, Router, body::Body, extract::State, http::StatusCode, routing::
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::checksums::Checksums;
 use crate::http::{Problem, refuse, retry_later};
 use crate::machine::Replica;
 use crate::member::Member;
@@ -98,6 +99,8 @@ async fn restore_from<M: StateMachine>(node: &Node<M>, body: Body) -> Outcome {
         node.discard_data().await?;
     }
     let state = snapshot.load().await.map_err(unusable)?;
+    let loaded = Checksums::compute(&state).await.ok();
+    *node.restored.lock().unwrap() = loaded;
     let mut replica = Replica { state, ..Default::default() };
     // The old cluster may have gone on long after the snapshot, but it never wrote an entry per
     // microsecond. So the time is above every index that it used.
