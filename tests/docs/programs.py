@@ -28,6 +28,7 @@ CDK_OPTIONS = {
 UNCHECKED_PROGRAMS = {
     *(".", "cd", "curl", "cut", "date", "docker", "export", "git", "gh", "jobs", "jq", "kill"),
     *("done", "for", "while", "./node", "./target/debug/kv", "go"),
+    *("port()", "port", "}"),  # a shell function, which test_from_a_repository.py runs
     *("mkdir", "openssl", "pip", "pipx", "printenv", "printf", "python3", "pytest", "uv", "vault"),
 }
 """Programs whose arguments aren't checked. tests/wheels/test_readme.py runs the README's uses."""
