@@ -26,6 +26,7 @@ from quorumshift.domain.request.request import (
     parse_request,
 )
 from quorumshift.domain.serialization import to_json
+from quorumshift.domain.snapshots.restore_test import OVERRIDE_REFUSAL
 from quorumshift.ports.system import Clock
 from quorumshift.usecases.required_safeguards import require_safeguards_for_image
 
@@ -49,10 +50,7 @@ class RequestValidator:
         settings = self.settings
         request = self._parse_request(execution_input)
         if request.accept_data_loss and not settings.tests_restores:
-            raise InvalidRequest(
-                "acceptDataLoss: applies only to blue/green deployments of your own Raft server; "
-                "omit it"
-            )
+            raise InvalidRequest(OVERRIDE_REFUSAL)
         safeguards = safeguards_of_settings(settings)
         require_safeguards_for_image(request, settings)
         freeze = why_frozen(settings.freezes, settings.freeze_time_zone, self.clock.now())

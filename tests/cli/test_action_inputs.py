@@ -57,6 +57,11 @@ def test_a_placeholder_that_cannot_be_filled_is_rejected(tmp_path, images, image
         resolve_images(tmp_path, images, image)
 
 
+def test_the_data_loss_override_reaches_the_request():
+    assert json.loads(read_inputs(accept_data_loss="true").input)["acceptDataLoss"] is True
+    assert "acceptDataLoss" not in json.loads(read_inputs(accept_data_loss="false").input)
+
+
 def test_overrides_are_only_sent_when_they_are_set():
     request = json.loads(read_inputs(ignore_firing_alarms="true", when_busy="replace").input)
     assert (request["ignoreFiringAlarms"], request["whenBusy"]) == (True, "replace")

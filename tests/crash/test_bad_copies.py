@@ -8,6 +8,7 @@ import pytest
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
+from quorumshift.domain.errors import SnapshotFailed
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.snapshots.restore_test import RestoreReply, RestoreStatus
 from quorumshift.report.read.blue_green import diagnose
@@ -141,6 +142,34 @@ def test_a_good_release_is_deployed_after_one_old_task_has_read_its_snapshot(bui
     assert (source, tester in BLUE) == (world.leader, True)
     assert "not compared" not in world.told
     assert "not checked" not in world.told
+
+
+@pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
+@pytest.mark.parametrize(
+    ("request_keys", "ending"),
+    [({}, "RolledBack"), (URGENT, "Deployed"), ({"allowDegraded": True}, "Deployed")],
+    ids=["release", "fix for an alarm", "fix for a degraded cluster"],
+)
+def test_an_unreadable_bucket_stops_a_release_but_no_fix(
+    build, monkeypatch, engine, request_keys, ending
+):
+    def refuse():
+        raise SnapshotFailed("S3 is down")
+
+    saver = SimpleNamespace(save=lambda name, *_: (f"s3://kept/{name}", 7))
+    monkeypatch.setattr("quorumshift.wiring.Wiring.snapshots", saver)
+    monkeypatch.setattr("quorumshift.wiring.Wiring._saved", SimpleNamespace(newest_first=refuse))
+    world = build(request_keys, engine=engine)
+    world.configure(snapshots="kept")
+    assert world.ends()[0] == ending
+    assert "test-restored, because S3 is down" in world.told
+
+
+def test_the_override_is_refused_for_a_server_that_has_no_test_restore(build):
+    world = build({"acceptDataLoss": True})
+    world.configure(tests_restores=False)
+    world.run()
+    assert "acceptDataLoss: applies only to" in world.cause
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ The ``freeze`` fault hangs a voter, and ``replace`` sends a second request with
 ``whenBusy: replace``, which stops the active deployment.
 """
 
+import re
 import sys
 from types import SimpleNamespace
 
@@ -403,8 +404,8 @@ def test_the_first_notification_has_the_location_of_the_snapshot():
         snapshots="kept",
     )
     assert world.end == DEPLOYED
-    # The key is made of the simulated date and the execution's name.
-    assert "s3://kept/2027-01-15/one.db" in world.messages[0]
+    # The key is made of the simulated date, the execution's name and the time.
+    assert re.search(r"s3://kept/2027-01-15/one\.20270115T\d{6}Z\.db", world.messages[0])
 
 
 @pytest.mark.parametrize("error", [SnapshotFailed, Transient])

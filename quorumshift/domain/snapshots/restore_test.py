@@ -13,7 +13,7 @@ If ``reloaded`` differs from ``loaded``, the tested release is at fault. If ``lo
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from enum import Enum, auto
+from enum import StrEnum
 
 from quorumshift.domain.text import and_list
 
@@ -27,6 +27,9 @@ TEST_RECORD_KEY = "last-test-restore.txt"
 UNCHECKED = "unchecked"
 """The key under which a hook's evidence has a sentence that the deployment's result repeats."""
 OVERRIDE = "--accept-data-loss (accept-data-loss in the workflow, acceptDataLoss in a request)"
+OVERRIDE_REFUSAL = (
+    "acceptDataLoss: applies only to blue/green deployments of your own Raft server; omit it"
+)
 _MAX_STORED_BYTES = 1900
 """S3 allows 2 KB of metadata (Amazon S3 User Guide, "User-defined object metadata")."""
 _SPOILED_MANUAL = "`quorumshift manual servers/copies#the-running-version-spoils-its-backups`"
@@ -45,20 +48,20 @@ class SnapshotHeader(bytes):
         return header
 
 
-class RestoreStatus(Enum):
+class RestoreStatus(StrEnum):
     """How a test restore ended."""
 
-    RESTORED = auto()
+    RESTORED = "restored"
     """The node has reported its checksums."""
-    UNREADABLE = auto()
+    UNREADABLE = "unreadable"
     """The release's code failed to load the snapshot."""
-    BROKEN = auto()
+    BROKEN = "broken"
     """The release's code loaded the snapshot, and failed in a later stage."""
-    MISSING = auto()
+    MISSING = "missing"
     """The release doesn't have the endpoint."""
-    TOO_LARGE = auto()
+    TOO_LARGE = "tooLarge"
     """The snapshot is above our limit, or the node has no room for it."""
-    UNAVAILABLE = auto()
+    UNAVAILABLE = "unavailable"
     """The test couldn't run, for a reason that says nothing about the release's snapshots."""
 
 

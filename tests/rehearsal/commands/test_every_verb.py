@@ -506,6 +506,8 @@ def test_every_command_and_option_is_covered_by_a_step():
     of_stacks = (
         "init --environment --host --vpc",  # in tests/cli/test_init_repository.py
         "install --apply-settings --restore-deleted --allow-downgrade",
+        "deploy --accept-data-loss",  # in tests/servers/examples/test_backup_test.py
+        "rollback --accept-data-loss",
         "recover --overwrite",
         "snapshot --name --guard",
         "uninstall --delete-service --no-snapshot",

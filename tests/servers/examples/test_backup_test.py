@@ -110,8 +110,14 @@ def accept_the_loss(account, terminal, _):
     with service.writing():
         output = deploy(terminal, releases.HEALTHY, options="--accept-data-loss")
     assert "not test-restored, because of --accept-data-loss" in output
+    assert "any data that the new tasks don't get from the old ones will be lost" in output
     assert (service.get("first"), service.get("rare")) == ("paid", None)
     assert "Data matches on 3 members" in terminal.run("quorumshift verify")
+
+    service.put("rare")  # which the second release spoils too
+    assert "--accept-data-loss" in terminal.run("quorumshift rollback --yes", ROLLED_BACK)
+    terminal.run("quorumshift rollback --yes --to orders:1 --accept-data-loss")
+    assert service.get("first") == "paid"
 
 
 def roll_back_from_a_lossy_writer(account, terminal, _):
