@@ -179,7 +179,7 @@ def judge_restore(
 
 def _explain_mismatch(backup: str, new: RestoreReply, running: RestoreReply | None) -> str:
     """Say which release keeps the backup from being restored."""
-    symptom = new.problem or "it restores with a different checksum than it was taken with"
+    symptom = new.problem or "the loaded data has a different checksum than the original"
     if running and running.misses_original:
         return (
             f"the running version spoils its backups: it can't restore {backup} correctly itself, "
@@ -188,8 +188,8 @@ def _explain_mismatch(backup: str, new: RestoreReply, running: RestoreReply | No
         )
     if running and running.is_compared:
         return (
-            f"the new version misreads {backup}, which the running version restores correctly: "
-            f"{symptom}. Fix the code that loads a snapshot"
+            f"the new version misreads {backup}: {symptom}. The running version restores that "
+            "backup correctly, so fix the new code that loads a snapshot"
         )
     return (
         f"the new version doesn't get the original data from {backup}: {symptom}. No task of the "
