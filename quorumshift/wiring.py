@@ -819,7 +819,11 @@ class Wiring:
         port = RecoveryPort(self.settings.recovery_port)
         fetch_restored = port.fetch_restored_checksums if self.server_kind.is_own_code else None
         return RestoreChecks(
-            inspector, self._saved, self.fetch_launchers, fetch_restored=fetch_restored
+            inspector,
+            self._saved,
+            self.fetch_launchers,
+            fetch_restored=fetch_restored,
+            tester=self.restore_tester,
         )
 
     @property

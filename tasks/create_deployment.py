@@ -25,7 +25,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         execution.id, execution.start_time, supersedes=state.supersedes_handover
     )
     revision, approval = state.revision, request.approval
-    is_urgent = may_roll_back(request, revision) or bool(request.ignore_firing_alarms)
+    tests_restores = app.settings.tests_restores
     # The mark is stored in the deployment, so that hooks can read its execution and options.
     mark = build_metadata(
         execution.id,
@@ -38,7 +38,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         ignores_all_alarms=request.ignore_alarms,
         allows_degraded=state.allows_degraded,
         starts_empty=state.starts_empty,
-        is_urgent=is_urgent and app.settings.tests_restores,
+        is_urgent=tests_restores and bool(request.ignore_firing_alarms),
+        is_rollback=tests_restores and may_roll_back(request, revision),
         accepts_data_loss=bool(request.accept_data_loss),
     )
     # Without a cluster, a gradual shift would only prolong the outage.

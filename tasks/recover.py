@@ -40,6 +40,7 @@ def run_recovery(recovery: QuorumRecovery, event: dict[str, Any], context: Any) 
         snapshot_location=str(event.get("snapshot", "")),
         may_overwrite=event.get("overwrite") is True,
         undo_location=str(event.get("undo", "")),
+        accepts_data_loss=event.get("acceptDataLoss") is True,
     )
     agreed_plan = event.get("way")
     seconds_left = context.get_remaining_time_in_millis() / 1000

@@ -50,7 +50,9 @@ class BackupTest:
         green = [node.address for node in cluster.nodes if node.colour is Colour.GREEN]
         new = self._test(self.store, backup, green, deadline)
         running = None
-        if new.misses_original and (followers := _list_old_followers(cluster)):
+        # A snapshot that doesn't even load might crash a voter, which blame alone isn't worth.
+        has_loaded = new.status is RestoreStatus.RESTORED
+        if has_loaded and new.misses_original and (followers := list_old_followers(cluster)):
             running = self._test(self.store, backup, followers[:1], deadline)
         verdict = self._judge(deployment, backup.location, new, running)
         if verdict.is_proven:
@@ -76,7 +78,12 @@ class BackupTest:
         self, deployment: Deployment, backup: str, new: RestoreReply, running: RestoreReply | None
     ) -> RestoreVerdict:
         return judge_restore(
-            backup, new, running, is_required=self.is_required, is_urgent=deployment.is_urgent
+            backup,
+            new,
+            running,
+            is_required=self.is_required,
+            is_urgent=deployment.is_urgent,
+            is_rollback=deployment.is_rollback,
         )
 
 
@@ -91,7 +98,7 @@ def find_missing_endpoint(tester: RestoreTester, cluster: ClusterObservation) ->
     return ""
 
 
-def _list_old_followers(cluster: ClusterObservation) -> list[str]:
+def list_old_followers(cluster: ClusterObservation) -> list[str]:
     """Return the running release's followers, or none if the cluster can't spare one. The test
     needs memory for a second copy of the data."""
     if not all(node.report for node in cluster.voters):

@@ -124,7 +124,8 @@ class CopyChecks:
         if not (self.capabilities.has_own_snapshots and is_mixed and is_uncompared):
             return _PASSED
         why = comparison.what if not comparison.readings else "the old checksums are invalid"
-        if not self.requires_checksums or blue_lacks or state.is_urgent or state.accepts_data_loss:
+        is_excused = state.is_rollback or state.accepts_data_loss
+        if not self.requires_checksums or blue_lacks or is_excused:
             note = f"The new tasks' data was not compared with the old tasks', because {why}."
             return StepResult(refused="", uncompared=note)
         reason = (
@@ -145,7 +146,8 @@ class CopyChecks:
         if deployment.irreversible or has_blue_failed(deployment, cluster):
             return _PASSED
         reply = self._send_snapshot(cluster)
-        if reply.misses_original:
+        has_crashed = reply.status is RestoreStatus.CRASHED
+        if reply.misses_original or (has_crashed and not deployment.is_urgent):
             symptom = reply.problem or "it gets different data from them"
             problem = f"The old version can't read the new version's snapshots: {symptom}."
             if deployment.accepts_data_loss:

@@ -148,6 +148,7 @@ class Handover:
             superseded=superseded_reason,
             allows_degraded=details.allows_degraded,
             is_urgent=details.is_urgent,
+            is_rollback=details.is_rollback,
             accepts_data_loss=details.accepts_data_loss and not stopped,
         )
 

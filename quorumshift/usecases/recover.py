@@ -86,6 +86,8 @@ class QuorumRecovery:
     """Whether the operator wants that snapshot restored even though the cluster has its data."""
     undo_location: str = ""
     """The location of the safety snapshot, which must exist before any data is overwritten."""
+    accepts_data_loss: bool = False
+    """Whether the operator wants to overwrite the data even if that snapshot lacks some of it."""
 
     def plan(self) -> RecoveryPlan:
         """Plan the recovery, without changing anything. Raises ``Transient``."""
@@ -208,6 +210,10 @@ class QuorumRecovery:
         """Replace the cluster's data with the snapshot, or bring the previous data back."""
         if plan.can_be_saved and (why := self._why_no_undo()):
             return Recovered(refuse_overwrite(why))
+        needs_test = plan.can_be_saved and not self.accepts_data_loss
+        if needs_test and (why := self._why_lossy(self.undo_location, deadline)):
+            advice = "To restore anyway, without a complete undo, add --accept-data-loss."
+            return Recovered(refuse_overwrite(f"{why} {advice}"))
         if self.before_change:
             self.before_change(plan)
         overwriter = replace(overwriter, before_fence=self._record_choice)
@@ -239,6 +245,8 @@ class QuorumRecovery:
             return WriteStop(is_possible=True, failure=restore.explain(restore.advice))
         if leader and (why := self.overwriter.raft.why_cannot_fence(leader.address)):
             return WriteStop(failure=why)
+        if location and not restore and (why := self._why_lossy(location, deadline)):
+            return WriteStop(is_possible=True, failure=why)
         try:
             if location:
                 self.overwriter.stop_writes(location, deadline)
@@ -248,6 +256,13 @@ class QuorumRecovery:
             return WriteStop(is_possible=True, failure=f"{failure} The cluster accepts writes.")
         stopped_for = restore.fence.undo if restore and restore.fence else location
         return WriteStop(is_possible=True, location=stopped_for)
+
+    def _why_lossy(self, location: str, deadline: float) -> str:
+        """See ``RestoreChecks.why_lossy``. Most of the time is kept for what follows the test."""
+        if not (self.checks and self.checks.tester and (snapshot := self._find(location))):
+            return ""
+        cluster = self.observer.observe(deployment=None)
+        return self.checks.why_lossy(snapshot, cluster, (deadline - self.clock.now()) / 3)
 
     def _why_no_undo(self) -> str:
         """Read the safety snapshot back, and return why it can't be trusted, or an empty string."""

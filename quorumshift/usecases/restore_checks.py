@@ -28,12 +28,20 @@ from quorumshift.domain.snapshots.refusals import (
     why_over_quota,
     why_too_new,
 )
-from quorumshift.domain.snapshots.restore_test import Checksums, SnapshotHeader, checksums_differ
+from quorumshift.domain.snapshots.restore_test import (
+    SPOILED_MANUAL,
+    Checksums,
+    RestoreStatus,
+    SnapshotHeader,
+    checksums_differ,
+    compute_test_seconds,
+)
 from quorumshift.domain.snapshots.retention import HOUR_SECONDS, SavedSnapshot, parse_saved_at
 from quorumshift.domain.text import as_sentence
 from quorumshift.logs import logger
-from quorumshift.ports.raft import RestoreInspector, SnapshotStore
+from quorumshift.ports.raft import RestoreInspector, RestoreTester, SnapshotStore
 from quorumshift.ports.system import Journal
+from quorumshift.usecases.backup_test import list_old_followers
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,8 +50,8 @@ class RestoreChecks:
     addresses. It's ``None`` for an image without our launcher. ``choices`` records the restores of
     snapshots that the operator named. It's kept outside the bucket, because it's needed when a
     snapshot couldn't be saved there. ``completed`` records every restore that has succeeded.
-    ``fetch_restored`` takes the restored task's address. It's ``None`` unless the team writes the
-    server."""
+    ``fetch_restored`` takes the restored task's address. It and ``tester`` are ``None`` unless the
+    team writes the server."""
 
     raft: RestoreInspector | None
     snapshots: SnapshotStore
@@ -51,6 +59,7 @@ class RestoreChecks:
     choices: Journal[RestoreChoice] | None = None
     completed: Journal[CompletedRestore] | None = None
     fetch_restored: Callable[[str], Checksums] | None = None
+    tester: RestoreTester | None = None
 
     def record_choice(self, choice: RestoreChoice) -> None:
         """Record a restore before it replaces any data. A failure must not prevent the restore."""
@@ -66,6 +75,26 @@ class RestoreChecks:
                 self.completed.write(restore)
         except Exception as error:  # noqa: BLE001 # only `history` reads it
             logger.warning("The restore will be missing from the history: %s", error)
+
+    def why_lossy(
+        self, snapshot: SavedSnapshot, cluster: ClusterObservation, seconds: float
+    ) -> str:
+        """Have a follower test-restore a snapshot that is about to become the only copy of the
+        cluster's data. Return why it isn't complete, or an empty string, even if the test can't
+        run within ``seconds``."""
+        if not (self.tester and (followers := list_old_followers(cluster))):
+            return ""
+        seconds = min(seconds, compute_test_seconds(snapshot.size))
+        pieces = self.snapshots.read(snapshot.location)
+        reply = self.tester.test(followers[0], pieces, seconds, snapshot.size)
+        if not (reply.misses_original or reply.status is RestoreStatus.CRASHED):
+            return ""
+        symptom = reply.problem or "the loaded data has a different checksum"
+        return (
+            f"The running version can't restore {snapshot.location} correctly ({symptom}), so some "
+            "data may exist only in the tasks' memory. To keep that data, first follow "
+            f"{SPOILED_MANUAL}."
+        )
 
     def explain_data_loss(self, snapshot: SavedSnapshot, address: str) -> str:
         """Return a warning if the task didn't get the data that the snapshot was taken from. By
@@ -84,8 +113,9 @@ class RestoreChecks:
         return (
             "DATA IS MISSING OR WRONG: the restored data has a different checksum than the cluster "
             f"had when {snapshot.location} was taken. Either the version that saved it left data "
-            "out, or the running version misreads it. Keep that snapshot, and fix your snapshot "
-            "code. Then restore it again, or an earlier one, with `quorumshift recover --snapshot`."
+            "out, or the running version misreads it. If it's misread, deploy a fix and restore "
+            "it again with `quorumshift recover --snapshot`. Otherwise, an earlier snapshot may "
+            "have the missing data."
         )
 
     def review(

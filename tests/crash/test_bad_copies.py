@@ -26,6 +26,7 @@ READS = RestoreReply(RestoreStatus.RESTORED, original={"": WHOLE}, loaded={"": W
 MISREADS = replace(READS, loaded={"": "less"})
 UNAVAILABLE = RestoreReply(RestoreStatus.UNAVAILABLE, "it returned 409")
 URGENT = {"ignoreFiringAlarms": True}
+ROLLBACK = {"taskDefinition": "sample:11", "asServed": True}
 
 
 class OwnServer(Scripted):
@@ -41,7 +42,7 @@ class OwnServer(Scripted):
         super().__init__(engine=engine, strict=True)
         self.configure(dialect="http", trial_path="/trial")
         self.configure(tests_restores=True, requires_checksums=True)
-        self.request = {"image": IMAGE, **dict(request)}
+        self.request = dict(request) if request is ROLLBACK else {"image": IMAGE, **dict(request)}
         self.loses, self.refuses = lambda sender, receiver: False, False
         self.held, self.since, self.refusing, self.checksums = {}, {}, set(), {}
         self.steps, self.tests, self.reply, self.test_seconds = [], [], READS, 1
@@ -147,8 +148,13 @@ def test_a_good_release_is_deployed_after_one_old_task_has_read_its_snapshot(bui
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
 @pytest.mark.parametrize(
     ("request_keys", "ending"),
-    [({}, "RolledBack"), (URGENT, "Deployed"), ({"allowDegraded": True}, "Deployed")],
-    ids=["release", "fix for an alarm", "fix for a degraded cluster"],
+    [
+        ({}, "RolledBack"),
+        (URGENT, "Deployed"),
+        ({"allowDegraded": True}, "Deployed"),
+        (ROLLBACK, "Deployed"),
+    ],
+    ids=["release", "fix for an alarm", "fix for a degraded cluster", "rollback"],
 )
 def test_an_unreadable_bucket_stops_a_release_but_no_fix(
     build, monkeypatch, engine, request_keys, ending
@@ -205,7 +211,8 @@ def test_the_new_copies_must_agree_even_if_the_loss_is_accepted(build):
     [
         ({}, True, "RolledBack"),
         ({}, False, "Deployed"),
-        (URGENT, True, "Deployed"),
+        (URGENT, True, "RolledBack"),
+        (ROLLBACK, True, "Deployed"),
         ({"acceptDataLoss": True}, True, "Deployed"),
     ],
 )
@@ -228,8 +235,10 @@ def test_a_release_with_an_invalid_checksum_can_be_replaced(build):
     assert "not compared with the old tasks', because the old checksums are invalid" in world.told
 
 
-@pytest.mark.parametrize(("request_keys", "ending"), [({}, "RolledBack"), (URGENT, "Deployed")])
-def test_a_new_invalid_checksum_stops_only_an_ordinary_deployment(build, request_keys, ending):
+@pytest.mark.parametrize(
+    ("request_keys", "ending"), [({}, "RolledBack"), (URGENT, "RolledBack"), (ROLLBACK, "Deployed")]
+)
+def test_a_new_invalid_checksum_stops_everything_but_a_rollback(build, request_keys, ending):
     world = build(request_keys)
     world.checksums = {key: {"problem": "it is empty"} for key in GREEN}
     assert world.ends()[0] == ending
@@ -248,6 +257,15 @@ def test_snapshots_that_the_old_version_cannot_read_roll_back_under_an_old_leade
     assert world.ends() == ("RolledBack", {*BLUE})
     assert "deploy with --irreversible" in world.cause
     assert {world.held.get(address, WHOLE) for address in BLUE} == {WHOLE}
+
+
+@pytest.mark.parametrize(("request_keys", "ending"), [({}, "RolledBack"), (URGENT, "Deployed")])
+def test_a_snapshot_that_crashes_an_old_task_is_not_sent_to_another(build, request_keys, ending):
+    world = build(request_keys)
+    world.configure(requires_checksums=False)
+    world.reply = RestoreReply(RestoreStatus.CRASHED, "it stopped while it loaded the snapshot")
+    assert (world.ends()[0], len(world.tests)) == (ending, 1)
+    assert "it stopped while it loaded the snapshot" in world.told
 
 
 def test_an_irreversible_release_is_not_tested(build):

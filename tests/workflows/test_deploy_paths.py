@@ -430,6 +430,9 @@ def test_a_failed_snapshot_blocks_both_deploy_and_rollback_but_rollback_offers_t
     assert world.deployments == {}
     assert "--no-snapshot" not in world.cause
     assert "--no-snapshot" in roll_back().cause
+    fix = {"image": "v2", "ignoreFiringAlarms": True}
+    assert "--no-snapshot" in deploy_with_failing_snapshot(fix).cause
+    assert deploy_with_failing_snapshot(fix | {"skipSnapshot": True}).end == DEPLOYED
     assert roll_back("--no-snapshot").end == DEPLOYED
 
 

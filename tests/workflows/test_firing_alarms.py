@@ -79,7 +79,11 @@ def test_for_a_new_version_both_ignore_keys_only_ignore_alarms_that_already_fire
 
 
 @pytest.mark.parametrize("allows_degraded", [False, True])
-def test_urgency_and_the_data_loss_override_fit_beside_every_other_option(allows_degraded):
+@pytest.mark.parametrize("is_rollback", [False, True])
+@pytest.mark.parametrize("accepts_data_loss", [False, True])
+def test_urgency_and_the_data_loss_override_fit_beside_every_other_option(
+    allows_degraded, is_rollback, accepts_data_loss
+):
     metadata = build_metadata(
         "execution",
         "app:9999",
@@ -88,7 +92,8 @@ def test_urgency_and_the_data_loss_override_fit_beside_every_other_option(allows
         approve=APPROVALS,
         allows_degraded=allows_degraded,
         is_urgent=True,
-        accepts_data_loss=True,
+        is_rollback=is_rollback,
+        accepts_data_loss=accepts_data_loss,
         previous_digest=f"sha256:{'a' * 64}",
         ignored_alarms=[str(number) * 255 for number in range(10)],
     )

@@ -130,6 +130,8 @@ class ClusterState:
     """Whether the named deployment was requested with ``allowDegraded``."""
     is_urgent: bool = field(default=False, metadata=OPTIONAL)
     """Whether the named deployment is a rollback, or a fix during an outage."""
+    is_rollback: bool = field(default=False, metadata=OPTIONAL)
+    """Whether the named deployment returns to an earlier revision."""
     accepts_data_loss: bool = field(default=False, metadata=OPTIONAL)
     """Whether the named deployment was requested with ``acceptDataLoss``. Once it has stopped, this
     is whether the request that replaces it was."""

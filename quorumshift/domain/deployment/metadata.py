@@ -31,8 +31,10 @@ _DEGRADED = "relaxed"
 _EMPTY = "empty"
 """Always fits in a description, because such a deployment lists no alarm IDs."""
 _URGENT = "urgent"
-"""``_DEGRADED`` implies it, so a description never has both."""
+"""``_DEGRADED`` and ``_ROLLBACK`` imply it, so a description never has it beside them."""
 _LOSS = "loss"
+_ROLLBACK = "back"
+"""It makes no difference beside ``_LOSS``, and there's no room for both."""
 _APPROVAL_WORDS = {BEFORE_TRAFFIC: "approval", BEFORE_HANDOVER: "handover-approval"}
 
 
@@ -52,6 +54,7 @@ class DeploymentMetadata(KeepsUnknownKeys):
     ``starts_empty``: no task had any Raft data, so there is no handover.
     ``is_urgent``: a rollback or a fix during an outage, which a test restore that can't run doesn't
     block.
+    ``is_rollback``: it returns to an earlier revision, without ``accepts_data_loss``.
     ``accepts_data_loss``: the new nodes need not have the same data as the old ones.
     """
 
@@ -66,6 +69,7 @@ class DeploymentMetadata(KeepsUnknownKeys):
     allows_degraded: bool = False
     starts_empty: bool = False
     is_urgent: bool = False
+    is_rollback: bool = False
     accepts_data_loss: bool = False
 
     @property
@@ -92,6 +96,7 @@ def build_metadata(
     allows_degraded: bool = False,
     starts_empty: bool = False,
     is_urgent: bool = False,
+    is_rollback: bool = False,
     accepts_data_loss: bool = False,
 ) -> DeploymentMetadata:
     """Build the metadata for an execution that deploys ``task_definition`` over the revision
@@ -119,7 +124,8 @@ def build_metadata(
         ignored_alarm_ids=alarm_ids,
         allows_degraded=allows_degraded,
         starts_empty=starts_empty,
-        is_urgent=is_urgent or allows_degraded,
+        is_urgent=is_urgent or is_rollback or allows_degraded,
+        is_rollback=is_rollback and not accepts_data_loss,
         accepts_data_loss=accepts_data_loss,
     )
 
@@ -147,9 +153,10 @@ def append_metadata(description: str, metadata: DeploymentMetadata) -> str:
     )
     degraded = f" {_DEGRADED}" if metadata.allows_degraded else ""
     empty = f" {_EMPTY}" if metadata.starts_empty else ""
-    urgent = f" {_URGENT}" if metadata.is_urgent and not degraded else ""
+    rollback = f" {_ROLLBACK}" if metadata.is_rollback else ""
+    urgent = f" {_URGENT}" if metadata.is_urgent and not (degraded or rollback) else ""
     loss = f" {_LOSS}" if metadata.accepts_data_loss else ""
-    options = f"{one_way}{approvals}{digest}{ignores}{degraded}{empty}{urgent}{loss}"
+    options = f"{one_way}{approvals}{digest}{ignores}{degraded}{empty}{rollback}{urgent}{loss}"
     tail = f"[quorumshift {metadata.execution} r{metadata.revision}{previous}{options}]"
     head = description[: max(0, MAX_CODEDEPLOY_DESCRIPTION_LENGTH - len(tail) - 1)].rstrip()
     return f"{head} {tail}".lstrip()
@@ -170,7 +177,7 @@ def parse_metadata(description: str | None) -> DeploymentMetadata | None:
     digest = digest_match[1] if digest_match else ""
     ignores = next((word for word in words if word.startswith(_IGNORES)), "")
     alarm_ids = tuple(ignores.removeprefix(_IGNORES).split(",")) if ignores else ()
-    flags = (_ONE_WAY, _DEGRADED, _EMPTY, _URGENT, _LOSS, *_APPROVAL_WORDS.values())
+    flags = (_ONE_WAY, _DEGRADED, _EMPTY, _URGENT, _ROLLBACK, _LOSS, *_APPROVAL_WORDS.values())
     recognized = (f"r{revision}", f"over r{previous}", f"was:{digest}", ignores, *flags)
     approve = tuple(pause for pause, word in _APPROVAL_WORDS.items() if word in words)
     unrecognized = tuple(word for word in words if word not in recognized)
@@ -185,7 +192,8 @@ def parse_metadata(description: str | None) -> DeploymentMetadata | None:
         ignored_alarm_ids=alarm_ids,
         allows_degraded=_DEGRADED in words,
         starts_empty=_EMPTY in words,
-        is_urgent=_URGENT in words or _DEGRADED in words,
+        is_urgent=not {_URGENT, _DEGRADED, _ROLLBACK}.isdisjoint(words),
+        is_rollback=_ROLLBACK in words,
         accepts_data_loss=_LOSS in words,
     )
 

@@ -102,6 +102,7 @@ class Deployment:
     ``allows_degraded``: the old nodes need only a quorum, as its request asked for.
     ``starts_empty``: no task had any Raft data when it started, so it has no handover.
     ``is_urgent``: it's a rollback or a fix during an outage.
+    ``is_rollback``: it was requested as a rollback, or names an earlier revision.
     ``accepts_data_loss``: the new nodes need not have the same data as the old ones.
     """
 
@@ -125,6 +126,7 @@ class Deployment:
     allows_degraded: bool = False
     starts_empty: bool = False
     is_urgent: bool = False
+    is_rollback: bool = False
     accepts_data_loss: bool = False
 
     def ignores(self, alarm: str) -> bool:

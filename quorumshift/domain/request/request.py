@@ -235,7 +235,9 @@ def parse_request(
     _reject_conflicting_targets(document)
     document = _narrow_alarm_override(document)
     _validate_ignore_alarms(document)
-    _allow_only_in_rollback(document, "skipSnapshot", "decide to skip the snapshot")
+    is_fix = _read_flag(document, "allowDegraded") or _read_flag(document, "ignoreFiringAlarms")
+    if not is_fix or document.get("whenBusy") == SKIP:
+        _allow_only_in_rollback(document, "skipSnapshot", "decide to skip the snapshot")
     _allow_only_in_rollback(document, "asServed", "decide to roll back")
     _allow_only_in_rollback(document, "skipBake", "decide to skip the bake")
     ignores_alarms = _read_flag(document, "ignoreAlarms")

@@ -32,7 +32,7 @@ OVERRIDE_REFUSAL = (
 )
 _MAX_STORED_BYTES = 1900
 """S3 allows 2 KB of metadata (Amazon S3 User Guide, "User-defined object metadata")."""
-_SPOILED_MANUAL = "`quorumshift manual servers/copies#the-running-version-spoils-its-backups`"
+SPOILED_MANUAL = "`quorumshift manual servers/copies#the-running-version-spoils-its-backups`"
 
 
 class SnapshotHeader(bytes):
@@ -57,12 +57,20 @@ class RestoreStatus(StrEnum):
     """The release's code failed to load the snapshot."""
     BROKEN = "broken"
     """The release's code loaded the snapshot, and failed in a later stage."""
+    CRASHED = "crashed"
+    """The node went away during the test. Its code is the likely cause, but nothing proves that."""
     MISSING = "missing"
     """The release doesn't have the endpoint."""
     TOO_LARGE = "tooLarge"
     """The snapshot is above our limit, or the node has no room for it."""
     UNAVAILABLE = "unavailable"
     """The test couldn't run, for a reason that says nothing about the release's snapshots."""
+
+
+_FIXES = {
+    RestoreStatus.MISSING: "Add the endpoint (docs/raft-over-http.yaml)",
+    RestoreStatus.CRASHED: "Check that task's log",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,12 +144,14 @@ def judge_restore(
     *,
     is_required: bool,
     is_urgent: bool,
+    is_rollback: bool,
 ) -> RestoreVerdict:
     """Decide whether the new release may have the data.
 
     ``running`` is the running release's result for the same ``backup``, if the new one missed the
     original. ``is_required`` is ``raft.checksums``. ``is_urgent`` marks a rollback or a fix during
-    an outage, which only a proven loss stops.
+    an outage, which a test that can't run doesn't stop. Only a rollback may lack the backup's
+    checksum format, because a fix can compute it.
     """
     if new.misses_original:
         return _refuse(_explain_mismatch(backup, new, running))
@@ -152,10 +162,10 @@ def judge_restore(
             "Fix its snapshot code"
         )
     if new.status is not RestoreStatus.RESTORED:
-        if is_urgent or not is_required or new.status is RestoreStatus.TOO_LARGE:
+        must_run = is_required or new.status is RestoreStatus.CRASHED
+        if is_urgent or not must_run or new.status is RestoreStatus.TOO_LARGE:
             return skip_test(new.problem)
-        is_missing = new.status is RestoreStatus.MISSING
-        fix = "Add the endpoint (docs/raft-over-http.yaml)" if is_missing else "Deploy again"
+        fix = _FIXES.get(new.status, "Deploy again")
         return _refuse(f"the backup could not be test-restored, because {new.problem}. {fix}")
     if new.is_compared:
         reason = (
@@ -163,7 +173,7 @@ def judge_restore(
             "with the original's checksum."
         )
         return RestoreVerdict(passed=True, reason=reason, is_proven=True)
-    if new.original and not is_urgent:
+    if new.original and not is_rollback:
         formats = and_list(sorted(f'"{name}"' for name in new.original))
         return _refuse(
             f"the new version shares no checksum format with {backup}, so lost data would go "
@@ -184,18 +194,23 @@ def _explain_mismatch(backup: str, new: RestoreReply, running: RestoreReply | No
         return (
             f"the running version spoils its backups: it can't restore {backup} correctly itself, "
             "so this is not the new version's fault. Do not stop any task, because some data may "
-            f"exist only in their memory. To keep that data, follow {_SPOILED_MANUAL}"
+            f"exist only in their memory. To keep that data, follow {SPOILED_MANUAL}"
         )
     if running and running.is_compared:
         return (
             f"the new version misreads {backup}: {symptom}. The running version restores that "
             "backup correctly, so fix the new code that loads a snapshot"
         )
+    if running and running.status is RestoreStatus.CRASHED:
+        return (
+            f"the running version can't restore its backups either: {running.problem}. That task "
+            f"was a voter, so do not stop any other, and follow {SPOILED_MANUAL}"
+        )
     return (
         f"the new version doesn't get the original data from {backup}: {symptom}. No task of the "
-        "running version could test that backup, so either version may be at fault. If a "
+        "running version has tested that backup, so either version may be at fault. If a "
         "redeployment of the running version fails in the same way, do not stop any task, and "
-        f"follow {_SPOILED_MANUAL}"
+        f"follow {SPOILED_MANUAL}"
     )
 
 

@@ -184,6 +184,7 @@ class CodeDeployDeployments:
             allows_degraded=metadata is not None and metadata.allows_degraded,
             starts_empty=metadata is not None and metadata.starts_empty,
             is_urgent=metadata is not None and metadata.is_urgent,
+            is_rollback=metadata is not None and metadata.is_rollback,
             accepts_data_loss=metadata is not None and metadata.accepts_data_loss,
             irreversible=irreversible,
             approve=metadata.approve if metadata else (),

@@ -4,6 +4,8 @@ The nodes never stand at the same index under steady writes, so the leader appen
 (``POST /raft/checksum``), and each node reports what its state was there.
 """
 
+import hashlib
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
@@ -74,7 +76,7 @@ def _compare_valid(checksums: Mapping[str, Checksum], unread: Mapping[str, str])
     values: dict[str, dict[str, str]] = {}
     for address, checksum in current.items():
         for name, value in checksum.values.items():
-            values.setdefault(name, {})[address] = f"checksum {value}"
+            values.setdefault(name, {})[address] = f"checksum {_conceal(value)}"
     subject = f"the state at index {index}"
     readings = [Reading(subject, group, {**unread, **behind}) for group in values.values() or [{}]]
     shared = [reading for reading in readings if len(reading.values) == len(current)]
@@ -88,6 +90,12 @@ def _compare_valid(checksums: Mapping[str, Checksum], unread: Mapping[str, str])
     if result.majority and not all(_has_oldest_copy(reading, checksums) for reading in readings):
         return replace(result, majority=False, odd=result.members, spare=())
     return result
+
+
+def _conceal(value: str) -> str:
+    """Hash a value that doesn't look like a hash, because it may quote data and reaches emails."""
+    is_hash = re.fullmatch("[0-9a-f]+", value)
+    return value if is_hash else hashlib.sha256(ascii(value).encode()).hexdigest()[:32]
 
 
 def _has_oldest_copy(reading: Reading, checksums: Mapping[str, Checksum]) -> bool:

@@ -7,7 +7,13 @@ from http import HTTPStatus
 
 from quorumshift.adapters import http
 from quorumshift.adapters.access import Access
-from quorumshift.adapters.connection import CONNECT_SECONDS, MOST_BYTES, CallFailed
+from quorumshift.adapters.connection import (
+    CONNECT_SECONDS,
+    MOST_BYTES,
+    CallFailed,
+    NoReply,
+    TimedOut,
+)
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.domain.snapshots.restore_test import (
     MAX_TESTED_BYTES,
@@ -69,12 +75,23 @@ class HttpRestoreTester:
         except _LimitExceeded:
             return _TOO_LARGE
         except (CallFailed, QuorumshiftError) as error:
+            is_disconnect = isinstance(error, NoReply) and not isinstance(error, TimedOut)
+            if is_disconnect and self._is_gone(address):
+                problem = f"{address} stopped while it loaded the snapshot"
+                return RestoreReply(RestoreStatus.CRASHED, problem)
             return _report_unavailable(address, error)
         return replace(_parse_reply(address, status, body), original=original)
 
     def test_copy(self, source: str, address: str, seconds: float) -> RestoreReply:
         """See ``ports.raft.RestoreTester``."""
         return self.test(address, self._snapshots.snapshot(source, seconds), seconds)
+
+    def _is_gone(self, address: str) -> bool:
+        try:
+            self._post(address, http.Upload(0, ()), _PROBE_SECONDS)
+        except (CallFailed, QuorumshiftError) as error:
+            return isinstance(error, CallFailed)
+        return False
 
     def _post(
         self, address: str, upload: http.Upload, seconds: float

@@ -508,7 +508,8 @@ def test_every_command_and_option_is_covered_by_a_step():
         "install --apply-settings --restore-deleted --allow-downgrade",
         "deploy --accept-data-loss",  # in tests/servers/examples/test_backup_test.py
         "rollback --accept-data-loss",
-        "recover --overwrite",
+        "deploy --no-snapshot",
+        "recover --overwrite --accept-data-loss",
         "snapshot --name --guard",
         "uninstall --delete-service --no-snapshot",
         f"user --prefix --rotate --name --guard {COMMON_OPTIONS}",

@@ -24,7 +24,7 @@ from tests.servers.examples.test_starter import (
 )
 from tests.service_lifecycle.terminal import Terminal
 
-REFUSED = 4
+USAGE, REFUSED = 2, 4
 TRAFFIC_MOVED = "green 100%"
 BUILDERS = {
     "hashicorp": releases.build_hashicorp_releases,
@@ -42,6 +42,7 @@ BUILDERS = {
         ("refuse_lossy_releases", "openraft", "ecs"),
         ("repair_spoiled_backups", "openraft", "codedeploy"),
         ("accept_the_loss", "hashicorp", "ecs"),
+        ("keep_what_only_the_tasks_have", "hashicorp", "codedeploy"),
         ("report_a_lossy_recovery", "hashicorp", "codedeploy"),
         ("report_a_lossy_recovery", "openraft", "codedeploy"),
         ("roll_back_from_a_lossy_writer", "openraft", "codedeploy"),
@@ -158,6 +159,30 @@ def refuse_a_lossy_reader_with_a_guard(account, terminal, _):
     assert (service.get("first"), service.get("rare")) == ("paid", "paid")
     assert "share no checksum format" in deploy(terminal, releases.NEW_FORMAT)
     assert service.get("first") is None
+
+
+def keep_what_only_the_tasks_have(account, terminal, _):
+    """Neither a safety snapshot nor a final one may be trusted with data that it lacks."""
+    terminal.edit_configuration({"environment.name": "staging"})  # which may be deleted
+    service = install(account, terminal)
+    service.put("first")
+    location = terminal.run_for_json("quorumshift snapshot --save")[0]["snapshot"]["location"]
+    service.put("rare")
+    tasks = account.list_tasks()
+    restore = f"quorumshift recover --snapshot {location} --overwrite --confirm orders"
+    for command in (restore, "quorumshift uninstall --delete-service orders --yes"):
+        assert "only in the tasks' memory" in terminal.run(command, REFUSED)
+        assert (account.list_tasks(), service.get("rare")) == (tasks, "paid")
+    terminal.run(f"{restore} --accept-data-loss")
+    assert (service.get("first"), service.get("rare")) == ("paid", None)
+    service.wait_until_whole()
+
+    fix = f"quorumshift deploy --image {releases.HEALTHY} --yes --no-snapshot"
+    assert "requires --allow-degraded" in terminal.run(fix, USAGE)
+    assert "SaveSnapshot" not in terminal.run(f"{fix} --ignore-firing-alarms")
+    assert "The final snapshot is" in terminal.run(
+        "quorumshift uninstall --delete-service orders --yes"
+    )
 
 
 def report_a_lossy_recovery(account, terminal, _):

@@ -174,6 +174,13 @@ def test_newcomers_do_not_outvote_the_oldest_copy(since):
     assert "replace" not in comparison.sentence
 
 
+def test_a_checksum_that_may_quote_data_is_not_printed():
+    values = {A: "9f3a", B: "9f3a", C: "alice,hunter2"}
+    sentence = compare_checksums({at: Checksum(9, one) for at, one in values.items()}, {}).sentence
+    assert "checksum 9f3a" in sentence
+    assert "hunter2" not in sentence
+
+
 def test_a_mark_ends_with_the_leaders_term():
     cluster = Cluster()
     cluster.mark_restore("s3://kept/good.db", A, at=7)

@@ -23,6 +23,7 @@ from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.servers.http import restore_test
 from quorumshift.servers.http.restore_test import HttpRestoreTester
 from quorumshift.usecases.backup_test import BackupTest, find_missing_endpoint
+from quorumshift.usecases.restore_checks import RestoreChecks
 from tests.domain.cluster_builder import cluster
 
 SNAPSHOT = b"state" + hashlib.sha256(b"state").digest()
@@ -39,6 +40,8 @@ def fails(stage):
 
 
 NO_ENDPOINT, BUSY, NO_ROOM, HANGS_UP = (404, {}), (409, {}), (413, {}), (0, {})
+CRASHES = (0, {"answers": False})
+"""After the upload, the node hangs up on every request."""
 
 
 @contextlib.contextmanager
@@ -54,11 +57,13 @@ def node(reply):
                 if size == b"0":
                     break
             status, document = reply if body or reply[0] in (404, 409, 413) else (400, {})
+            has_crashed = reply is CRASHES and bool(uploads)
             uploads.extend([body] if body else [])
-            if status:
-                self.send_response(status)
-                self.end_headers()
-                self.wfile.write(json.dumps(document).encode())
+            if status and not has_crashed:
+                with contextlib.suppress(ConnectionError):  # the client may have given up
+                    self.send_response(status)
+                    self.end_headers()
+                    self.wfile.write(json.dumps(document).encode())
 
         def log_message(self, *_):
             pass
@@ -135,9 +140,10 @@ PROVEN_LOSSES = {
     "failing writer": (fails("save"), BUSY, "the new version would spoil"),
     "unreadable own snapshot": (fails("reload"), BUSY, "the new version would spoil"),
     "lossy reader": (restores(LOSSY), restores(), "the new version misreads"),
-    "failing reader": (fails("load"), restores(), "the new version misreads"),
     "spoiled backup": (restores(LOSSY), restores(LOSSY), "the running version spoils"),
-    "unreadable backup": (fails("load"), fails("load"), "the running version spoils"),
+    "old task can't load it": (restores(LOSSY), fails("load"), "the running version spoils"),
+    "unreadable backup": (fails("load"), restores(), "either version may be at fault"),
+    "old task crashes": (restores(LOSSY), CRASHES, "That task was a voter"),
     "no room on the old task": (restores(LOSSY), NO_ROOM, "either version may be at fault"),
 }
 
@@ -161,6 +167,38 @@ def test_the_override_lets_a_proven_loss_through_and_says_so():
     assert "not test-restored, because of --accept-data-loss" in verdict.reason
 
 
+def test_no_voter_is_given_a_backup_that_does_not_load():
+    verdict, old_uploads = run(fails("load"), old=restores())
+    assert (verdict.passed, old_uploads) == (False, [])
+
+
+def test_a_crash_stops_any_release_that_is_not_urgent():
+    verdict, _ = run(CRASHES, is_required=False)
+    assert not verdict.passed
+    assert "stopped while it loaded the snapshot" in verdict.reason
+    assert run(CRASHES, is_urgent=True)[0].passed
+
+
+@pytest.mark.parametrize(
+    ("reply", "is_refused"),
+    [
+        (restores(), False),
+        (NO_ROOM, False),
+        (NO_ENDPOINT, False),
+        (restores(LOSSY), True),
+        (fails("load"), True),
+        (CRASHES, True),
+    ],
+)
+def test_a_cluster_is_not_discarded_in_favour_of_a_lossy_snapshot(reply, is_refused):
+    bucket = Bucket()
+    checks = RestoreChecks(None, bucket, tester=HttpRestoreTester(None, 0, Access()))
+    with node(reply) as (follower, _):
+        observation = cluster(("leader", follower), leader="leader")
+        why = checks.why_lossy(bucket.newest_first()[1], observation, 60)
+    assert ("only in the tasks' memory" in why, bool(why)) == (is_refused, is_refused)
+
+
 def test_no_old_task_is_loaded_while_a_voter_is_down():
     verdict, old_uploads = run(restores(LOSSY), old=restores(), down=("other",))
     assert (verdict.passed, old_uploads) == (False, [])
@@ -169,7 +207,7 @@ def test_no_old_task_is_loaded_while_a_voter_is_down():
 OBSTACLES = {
     "no endpoint": (NO_ENDPOINT, ""),
     "busy": (BUSY, ""),
-    "crash": (HANGS_UP, ""),
+    "broken connection": (HANGS_UP, ""),
     "no checksums in the reply": ((200, {"loaded": {}, "reloaded": {}}), ""),
     "other formats after the reload": (restores(WHOLE, {"2": "whole"}), ""),
     "S3 can't list": (restores(), "list"),
@@ -196,12 +234,13 @@ def test_data_that_is_too_large_is_skipped(reply, size):
     assert "not test-restored" in verdict.reason
 
 
-def test_no_shared_format_stops_a_release_but_not_a_rollback():
+def test_no_shared_format_stops_a_release_and_a_fix_but_not_a_rollback():
     other_format = restores({"2": "whole"})
     verdict, _ = run(other_format, is_required=False)
     assert not verdict.passed
     assert 'also compute one of the backup\'s formats ("1")' in verdict.reason
-    verdict, _ = run(other_format, is_urgent=True)
+    assert not run(other_format, is_urgent=True)[0].passed
+    verdict, _ = run(other_format, is_urgent=True, is_rollback=True)
     assert (verdict.passed, verdict.is_proven) == (True, False)
     assert "share no checksum format" in verdict.reason
 

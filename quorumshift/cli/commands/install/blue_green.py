@@ -304,7 +304,7 @@ class _Installation:
 
     def _is_settled(self, cluster: ClusterStatus) -> bool:
         """Return whether to stop waiting for the cluster."""
-        if self._is_ready(cluster) or cluster.needs_rerouting:
+        if self._is_ready(cluster) or cluster.needs_rerouting or cluster.needs_recovery:
             return True
         return self._installer.has_failing_new_service()
 

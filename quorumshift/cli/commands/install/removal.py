@@ -143,7 +143,7 @@ class _Removal:
         )
         stop = self._request_write_stop(location)
         if not stop.location:
-            raise ObservationFailed(f"it would lack the last writes. {stop.failure.rstrip('.')}")
+            raise ObservationFailed(f"it would be incomplete. {stop.failure.rstrip('.')}")
         return stop.location
 
     @property

@@ -11,7 +11,7 @@ from quorumshift.cli.commands.install.task_watcher import explain_how_to_start_o
 from quorumshift.cli.service import Service, command_line, tell
 from quorumshift.domain.cluster.observation import RaftRole, quorum
 from quorumshift.domain.errors import ObservationFailed
-from quorumshift.domain.reconciler.gaps import ProtectionGap
+from quorumshift.domain.reconciler.gaps import RESTORE_UNFINISHED, ProtectionGap
 from quorumshift.domain.reconciler.routing import MISROUTED, may_be_temporary
 from quorumshift.names import KEEP
 from quorumshift.report.model.nodes import NodeRow
@@ -38,6 +38,8 @@ class ClusterStatus:
     """Why the listeners couldn't be read."""
     has_never_formed: bool = False
     """Whether the wait ended with tasks that are known never to have formed a cluster."""
+    needs_recovery: bool = False
+    """Whether an unfinished restore or uninstall keeps the cluster down until ``recover`` runs."""
 
     @property
     def traffic_problem(self) -> str:
@@ -125,6 +127,7 @@ def _show_logs(service: Service, status: ClusterStatus) -> bool:
 def _read_status(service: Service) -> ClusterStatus:
     """Read the cluster as ``quorumshift status`` does."""
     health, _, deployment = read_cluster(service.live)
+    gaps = {gap.code for gap in health.gaps}
     return ClusterStatus(
         health.nodes or (),
         health.verdict.evidence.healthy if health.verdict else (),
@@ -132,4 +135,5 @@ def _read_status(service: Service) -> ClusterStatus:
         error=health.error,
         misrouting=health.misrouted,
         routing_error=health.traffic_unchecked,
+        needs_recovery=health.quorum is False and RESTORE_UNFINISHED in gaps,
     )

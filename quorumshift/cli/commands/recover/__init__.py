@@ -72,6 +72,12 @@ def add_to(command: Any) -> None:
         action="store_true",
         help="let --snapshot replace the data of a working cluster; required with --confirm",
     )
+    command.add_argument(
+        "--accept-data-loss",
+        action="store_true",
+        help="replace the data of your own Raft server even if its safety snapshot doesn't restore "
+        "correctly, so that you can't fully undo the restore",
+    )
     add_options(command)
     command.set_defaults(run=run)
 
@@ -109,6 +115,7 @@ def _plan_and_recover(service: Service, options: argparse.Namespace) -> int:
         tell,
         options.snapshot,
         overwrite=confirmation.may_overwrite(options),
+        accepts_data_loss=options.accept_data_loss,
     )
     result = function.plan()
     if _has_quorum(result.plan) and (reason := service.why_other_release()):
