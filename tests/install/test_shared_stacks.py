@@ -17,7 +17,7 @@ from quorumshift.cli.commands.install import guard, installer, waiting
 from quorumshift.config import load
 from quorumshift.config.tags import build_stack_tags
 from quorumshift.domain.errors import ObservationFailed
-from quorumshift.domain.reconciler.gaps import ProtectionGap
+from quorumshift.domain.reconciler.gaps import RESTORE_UNFINISHED, ProtectionGap
 from quorumshift.domain.reconciler.routing import MISROUTED, TEST_MISROUTED
 from quorumshift.domain.releases import VERSION
 from quorumshift.install import versions
@@ -187,6 +187,16 @@ def test_the_cluster_status_includes_the_routing_problem_that_status_reports(mon
     health = replace(HEALTHY, misrouted=misrouted)
     monkeypatch.setattr(waiting, "read_cluster", lambda _: (health, None, ""))
     assert waiting._read_status(Mock()).needs_rerouting
+
+
+def test_install_knows_that_only_recover_ends_an_unfinished_uninstall(monkeypatch):
+    gap = ProtectionGap(RESTORE_UNFINISHED, "An uninstall has not finished", "run recover")
+    for health, needs_recovery in (
+        (replace(HEALTHY, gaps=(gap,)).without_quorum(), True),
+        (HEALTHY.without_quorum(), False),
+    ):
+        monkeypatch.setattr(waiting, "read_cluster", lambda _, health=health: (health, None, ""))
+        assert waiting._read_status(Mock()).needs_recovery is needs_recovery
 
 
 def test_a_colleagues_packages_survive_a_declined_and_a_successful_update(miniature, monkeypatch):
