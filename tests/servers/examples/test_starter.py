@@ -221,7 +221,8 @@ def keep_the_last_good_copy(account, terminal):
         service.put(key)
     with service.writing():
         assert run_canary(account) == "RolledBack"
-    assert "data on" in terminal.run("quorumshift watch", ROLLED_BACK)
+    output = terminal.run("quorumshift watch", ROLLED_BACK)
+    assert "the running version spoils its backups" in output
     assert (service.get("first"), service.get("second")) == ("paid", "paid")
 
 
