@@ -423,7 +423,7 @@ class Wiring:
             self.clock,
             self.policy,
             stop_task=EcsServiceSize(*self.context.ecs_service).stop,
-            tester=self.restore_tester,
+            tester=None if self.settings.declines_backups else self.restore_tester,
             requires_checksums=self.settings.requires_checksums,
         )
 

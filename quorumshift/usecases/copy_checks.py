@@ -33,7 +33,8 @@ _PASSED = StepResult(refused="")
 
 @dataclass(frozen=True, slots=True)
 class CopyChecks:
-    """``tester`` is ``None`` unless the team writes the server. ``requires_checksums`` is
+    """``tester`` is ``None`` unless the team writes the server. It's also ``None`` if the team
+    declines backups, whose endpoint the test needs. ``requires_checksums`` is
     ``raft.checksums``."""
 
     observer: Observer
@@ -176,7 +177,7 @@ class CopyChecks:
             if node.colour is Colour.BLUE and node.ready and node.role is RaftRole.NON_MEMBER
         ]
         if not self.tester:
-            return RestoreReply(RestoreStatus.MISSING, "this server's API has no test restore")
+            return RestoreReply(RestoreStatus.MISSING, "snapshots are off")
         # A failed voter must lose its vote without delay.
         if not any(node.colour is Colour.BLUE for node in health.healthy):
             return RestoreReply(RestoreStatus.MISSING, "the last old voter had failed")
