@@ -10,6 +10,9 @@ from pathlib import Path
 import pytest
 
 from quorumshift.adapters.access import Access
+from quorumshift.adapters.aws.logs import SentMessageLog
+from quorumshift.config.settings import evidence_group
+from quorumshift.domain.cluster.warnings import NO_CHECKSUMS
 from quorumshift.servers.http.control import HttpRaft
 from quorumshift.servers.http.snapshots import HttpSnapshots
 from tests.docs.blocks import ROOT
@@ -211,7 +214,10 @@ def keep_uncompared_copies(account, terminal, _):
     assert run_canary(account) == "Skipped"
     assert account.list_tasks().keys() == tasks
     assert "the server has no checksums" in terminal.run("quorumshift watch", REFUSED)
-    service.wait_for_alert("canary and zone rebalancing won't run")
+    # The alert is sent only once, perhaps before the mailbox subscribed, so read its record.
+    service.fire(service.names.reconciler)
+    sent = SentMessageLog(account.world.client("logs"), evidence_group("orders"))
+    assert sent.was_sent(NO_CHECKSUMS)
     assert "canary and zone rebalancing won't run" in terminal.run("quorumshift status")
 
     output = deploy(terminal, "v2")
