@@ -177,7 +177,8 @@ def read_advice(terminal, has_quorum):
         terminal.run("quorumshift status"),
         terminal.run("quorumshift recover", REFUSED),
     ):
-        assert set(re.findall("`(quorumshift [^`]+)`", output)) == {status["nextCommand"]}
+        commands = set(re.findall("`(quorumshift [^`]+)`", output))
+        assert commands - {"quorumshift logs"} == {status["nextCommand"]}  # it changes nothing
     return status["nextCommand"]
 
 
