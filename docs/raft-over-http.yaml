@@ -16,6 +16,9 @@ info:
     A snapshot that one node sends to another should carry the `Checksums` of the state that it was taken from. The receiver refuses it if it
     loads with a different value in a format that both have. It then keeps whatever state it had, reports `refusedSnapshot`, and doesn't
     keep reloading the same snapshot. A leader should send a snapshot that it wrote itself, or its release's snapshot code stays untested.
+
+    A node may keep its log on the task's disk, and restart a crashed server in place. It then reports `restarts`, and must never rejoin a
+    cluster that `/restart-alone` or `/restore` replaced while it was down. Until it knows that, it reports its log with `"leader": null`.
 tags:
   - name: membership
     description: Moves the votes, on `raft.port`. You can omit `promote` and `transfer` if `raft.without` lists them.
@@ -255,7 +258,9 @@ paths:
                 type: object
                 required: [node, data]
                 properties:
-                  node: { type: string, description: A random ID that is generated each time the process starts. }
+                  node:
+                    type: string
+                    description: A random ID that is generated each time the task starts. A server that restarts with its data keeps it.
                   data:
                     type: boolean
                     description: >-
@@ -267,6 +272,8 @@ paths:
                   restored:
                     $ref: "#/components/schemas/Checksums"
                     description: Of the state that the last `/restore` loaded, so that `recover` can report a snapshot that lacks data.
+                  restarts: { $ref: "#/components/schemas/Restarts" }
+                  stuck: { $ref: "#/components/schemas/Stuck" }
   /bootstrap:
     post:
       operationId: bootstrap
@@ -314,9 +321,39 @@ paths:
               required: [raftId]
               properties:
                 raftId: { $ref: "#/components/schemas/Id" }
+                skip:
+                  $ref: "#/components/schemas/Index"
+                  description: >-
+                    The index in `halted`. Leave out that command, and later ones with the same bytes, and apply the rest. A quorum doesn't
+                    prevent this, but refuse unless this node is halted there, no responding member has applied the entry, and this node's
+                    log has every write that the leader may still commit.
+                acceptDataLoss:
+                  type: boolean
+                  description: Sent only under `--accept-data-loss`. A node that is stuck with `badSnapshot` then loads that snapshot anyway.
       responses:
         "202": { description: "The member is restarting." }
-        "409": { description: "The ID isn't this member's, or the cluster still has a quorum.", content: *problem }
+        "409": { description: "The ID isn't this member's, the cluster still has a quorum, or `skip` isn't safe.", content: *problem }
+  /retire:
+    post:
+      operationId: retire
+      tags: [recovery]
+      summary: Make a stuck node give up its cluster.
+      description: >-
+        Needed only if you report `stuck`. The node never resumes its member, and responds like a removed one: 503 without `stuck` for
+        `/raft/status`, and `"data": false` for `/member`. It keeps its files until it's admitted or gets `/restore`.
+      security: []
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [node]
+              properties:
+                node: { type: string, description: The `node` that `/member` reports. }
+      responses:
+        "202": { description: "The node has retired." }
+        "409": { description: "The node isn't stuck, or `node` isn't this task's.", content: *problem }
   /restore:
     post:
       operationId: restore
@@ -433,7 +470,13 @@ components:
             tell it. With more, every deployment is refused, because only the votes of one group would move.
         connections:
           $ref: "#/components/schemas/Index"
-          description: How many users are connected to this node (raft.drain_connections).
+          description: >-
+            How many client connections draining should wait for (raft.drain_connections): requests in flight, WebSockets and streams,
+            but not idle connections or health checks.
+        package: { $ref: "#/components/schemas/Package" }
+        restarts: { $ref: "#/components/schemas/Restarts" }
+        full: { $ref: "#/components/schemas/Full" }
+        halted: { $ref: "#/components/schemas/Halted" }
         alarms:
           type: array
           description: Why the cluster takes no writes, or what else is wrong, and what to do about it.
@@ -473,6 +516,35 @@ components:
         hold:
           description: The body of the last `/raft/hold`, or null. Omit the key if you don't have that endpoint.
           oneOf: [{ $ref: "#/components/schemas/Hold" }, { type: "null" }]
+    Package:
+      type: object
+      description: Which of quorumshift's packages the node runs. Omit it if you wrote the endpoints yourself.
+      required: [language, version]
+      properties:
+        language: { enum: [go, rust] }
+        version: { type: string, maxLength: 160, description: The quorumshift release that last changed the package. }
+    Restarts:
+      type: integer
+      minimum: 0
+      description: How many times this task's server has crashed. A new task's restart fails its deployment.
+    Full:
+      enum: [memory, disk]
+      description: >-
+        What the node is short of, while it would refuse writes. Don't repeat this in `alarms`, which would block the deployment that adds room.
+    Halted:
+      type: object
+      description: >-
+        Present while the state machine has stopped before a command that it can't apply. The node refuses clients, computes no checksum,
+        and serves a snapshot of the state before that entry. It still votes and changes members, so `appliedIndex` keeps advancing. It
+        keeps the log from that entry on, so that a fixed release can apply it. Don't repeat this in `alarms`, and never quote the command.
+      required: [index]
+      properties:
+        index: { $ref: "#/components/schemas/Index" }
+    Stuck:
+      enum: [crashLoop, badSnapshot]
+      description: >-
+        Why the node can't use the data on its disk: its server keeps crashing, or its own snapshot doesn't load with the right checksum.
+        The node ends its task only if the other voters have a quorum and a leader.
     Hold:
       type: object
       required: [note, paused]
@@ -491,13 +563,23 @@ components:
       description: This node does not lead, or is a learner. Ask another one.
       content: *problem
     Waits:
-      description: This node has no member list that includes it. It waits to be admitted, or has just been, or has been removed.
+      description: >-
+        This node has no member list that includes it: it waits to be admitted, has just been, or has been removed. Or its server is
+        restarting or stuck. A stuck node adds `id`, `lastIndex` and `lastTerm` if it knows them.
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/Problem"
             properties:
               refusedSnapshot: *refusedSnapshot
+              package: { $ref: "#/components/schemas/Package" }
+              restarts: { $ref: "#/components/schemas/Restarts" }
+              full: { $ref: "#/components/schemas/Full" }
+              halted: { $ref: "#/components/schemas/Halted" }
+              stuck: { $ref: "#/components/schemas/Stuck" }
+              id: { $ref: "#/components/schemas/Id" }
+              lastIndex: { $ref: "#/components/schemas/Index" }
+              lastTerm: { $ref: "#/components/schemas/Index" }
     NotYet:
       description: Not yet. The same request may succeed in a moment.
       content: *problem
