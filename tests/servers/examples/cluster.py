@@ -6,7 +6,6 @@ import http.client
 import json
 import os
 import resource
-import signal
 import subprocess
 import time
 from collections.abc import Iterable, Mapping
@@ -21,6 +20,7 @@ from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.servers.http.control import STATUS, HttpRaft
 from quorumshift_rehearsal.samples import ROOT
 from tests.servers.bench import find_agreed_leader, retry_while_transient, until
+from tests.servers.examples.process_tree import ProcessTree, kill_together
 from tests.servers.examples.programs import build_hashicorp, build_openraft
 from tests.servers.http.cluster import PORT, REQUEST_TIMEOUT, Answer, start_json_server
 from tests.servers.http.contract import validate_response
@@ -94,22 +94,28 @@ class ExampleBench:
         """Start a node that waits to be admitted, unless one runs there."""
         self.start({address: ()})
 
+    def processes(self, address: str) -> ProcessTree:
+        return ProcessTree(self._processes[address])
+
     def crash(self, address: str) -> None:
-        self._processes[address].kill()
-        self._processes[address].wait()
+        """Kill all of the node's processes, as when its task ends. Its data is lost."""
+        self.processes(address).kill()
+
+    def crash_server(self, *addresses: str) -> None:
+        """Kill these nodes' servers at once, and leave their supervisors to restart them. A node
+        without a supervisor ends."""
+        kill_together([self.processes(address).members()[-1] for address in addresses])
 
     def freeze(self, address: str) -> None:
-        """Suspend the process, so that its ports accept connections but never respond."""
-        process = self._processes[address]
-        process.send_signal(signal.SIGSTOP)
-        os.waitid(os.P_PID, process.pid, os.WSTOPPED)
+        """Suspend the node, so that its ports accept connections but never respond."""
+        self.processes(address).freeze()
 
     def thaw(self, address: str) -> None:
-        self._processes[address].send_signal(signal.SIGCONT)
+        self.processes(address).thaw()
 
     def limit_file_size(self, address: str, size: int) -> None:
         """Make the node's writes fail beyond this size, as on a full disk."""
-        resource.prlimit(self._processes[address].pid, resource.RLIMIT_FSIZE, (size, size))
+        self.processes(address).limit(resource.RLIMIT_FSIZE, size)
 
     def terminate(self, address: str) -> None:
         self._processes[address].terminate()
