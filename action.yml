@@ -23,6 +23,12 @@ inputs:
       stacks have them, and another environment's file can only roll a protected environment back.
       Without this input, the action compares ./quorumshift.toml and only logs a warning.
     default: ""
+  from-event:
+    description: >-
+      Set to true to deploy the commit that was pushed, or in a manual run, what its form says. A
+      commit is deployed with the file in task-definition, or else with any task-definition.json
+      beside the configuration file.
+    default: ""
   task-definition:
     description: >-
       The task definition to deploy: current, previous, family:revision, a revision's ARN, or the
@@ -32,7 +38,8 @@ inputs:
   pinned-image:
     description: >-
       Set to true if the task-definition file already has the right image. This turns off the
-      warning that the image may not match the pushed commit.
+      warning that the image may not match the pushed commit. With from-event, it deploys that
+      image instead of the commit's.
     default: ""
   apply-settings:
     description: >-
@@ -188,7 +195,7 @@ runs:
     - name: Explain a failed sign-in
       if: failure() && steps.role.outcome == 'failure'
       shell: bash
-      run: echo "::error title=quorumshift::Cannot assume the role. This job is on $GITHUB_REF of $GITHUB_REPOSITORY. Check that build.branch and github.repository match these, including their letter case, and that github.environment matches the job's environment. After an edit, run quorumshift install."
+      run: echo "::error title=quorumshift::Cannot assume the role. This job is on $GITHUB_REF of $GITHUB_REPOSITORY. For a manual run, choose the branch in build.branch under Use workflow from. Otherwise, check that build.branch and github.repository match these, including their letter case, and that github.environment matches the job's environment. After an edit, run quorumshift install."
     - name: Deploy and follow
       id: follow
       shell: bash
@@ -200,6 +207,7 @@ runs:
         QUORUMSHIFT_HOME: ${{ github.action_path }}
         QUORUMSHIFT_STATE_MACHINE: ${{ inputs.state-machine }}
         QUORUMSHIFT_CONFIG: ${{ inputs.config }}
+        QUORUMSHIFT_FROM_EVENT: ${{ inputs.from-event }}
         QUORUMSHIFT_TASK_DEFINITION: ${{ inputs.task-definition }}
         QUORUMSHIFT_IMAGE: ${{ inputs.image }}
         QUORUMSHIFT_PINNED_IMAGE: ${{ inputs.pinned-image }}
@@ -225,4 +233,10 @@ runs:
         if [ -n "$SETUP_PYTHON" ]; then # outside the default tool cache, it can't find its libpython
           export LD_LIBRARY_PATH="${SETUP_PYTHON%/bin/*}/lib${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}"
         fi
-        PYTHONPATH="$QUORUMSHIFT_HOME" exec "${FOUND_PYTHON:-$SETUP_PYTHON}" -P -m quorumshift.cli.action
+        modules="$QUORUMSHIFT_HOME" # quorumshift's own repository has them as a folder
+        [ -d "$modules/quorumshift" ] || modules+=/quorumshift.zip
+        if [ ! -e "$modules" ]; then
+          echo "::error title=quorumshift::This commit lacks $modules. Run quorumshift install, and commit the whole folder with git add --force."
+          exit 2
+        fi
+        PYTHONPATH="$modules" exec "${FOUND_PYTHON:-$SETUP_PYTHON}" -P -m quorumshift.cli.action

@@ -9,7 +9,6 @@ take precedence if they are installed too.
 """
 
 import sys
-import tempfile
 from pathlib import Path
 from typing import Any
 
@@ -22,21 +21,11 @@ class Hook(BuildHookInterface):
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         if version == "standard":  # an editable install imports the packages from the checkout
             self._refuse_stale_workflows()
-            self._record_source(build_data)
             build_data["force_include"] |= {
                 "packages/awsstage/awsstage": f"{BUNDLE_DIR}/awsstage",
                 "packages/rehearsal/quorumshift_rehearsal": f"{BUNDLE_DIR}/quorumshift_rehearsal",
                 "scripts/quorumshift.pth": "quorumshift.pth",
             }
-
-    def _record_source(self, build_data: dict[str, Any]) -> None:
-        """Record the clone's GitHub repository and commit, to which ``init`` pins the action."""
-        from quorumshift.adopt.git_repository import SOURCE_FILE, describe_clone
-
-        self._folder = tempfile.TemporaryDirectory()  # deleted together with this hook
-        file = Path(self._folder.name, SOURCE_FILE)
-        file.write_text(" ".join(describe_clone(Path(self.root))), encoding="utf-8")
-        build_data["extra_metadata"][str(file)] = SOURCE_FILE
 
     def _refuse_stale_workflows(self) -> None:
         """Fail the build if the rendered state machines are out of date.

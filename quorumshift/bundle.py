@@ -4,6 +4,9 @@ In a checkout, their folders are beside this package. An installed distribution 
 package, so that their names can't clash with other packages.
 """
 
+import io
+import zipfile
+from collections.abc import Mapping
 from pathlib import Path
 
 _PACKAGE = Path(__file__).resolve().parent
@@ -64,3 +67,15 @@ def list_lambda_sources(root: Path) -> dict[str, Path]:
         and file.name not in _CLI_ONLY_FILE_NAMES
         if file.relative_to(folder).as_posix() not in _CLI_ONLY_MODULES
     }
+
+
+def zip_files(sources: Mapping[str, bytes], first_line: bytes = b"") -> bytes:
+    """Return a zip file that records no time, owner or operating system."""
+    buffer = io.BytesIO()
+    buffer.write(first_line)
+    with zipfile.ZipFile(buffer, "w") as archive:
+        for path, source in sources.items():
+            entry = zipfile.ZipInfo(path)
+            entry.create_system = 3  # Unix, even when built on Windows
+            archive.writestr(entry, source, zipfile.ZIP_DEFLATED)
+    return buffer.getvalue()

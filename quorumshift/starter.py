@@ -4,15 +4,13 @@ They consist of the templates in a server's ``starter`` folder, and its launcher
 file. ``insert_team_tables`` adds ``[environment]`` and ``[notifications]`` to a configuration.
 """
 
-import io
 import os
 import re
-import zipfile
 from collections.abc import Mapping
 from importlib import metadata
 from pathlib import Path
 
-from quorumshift import registry
+from quorumshift import bundle, registry
 from quorumshift.adopt import presets
 from quorumshift.adopt.team_tables import insert_team_tables
 from quorumshift.domain.errors import InvalidRequest
@@ -111,14 +109,7 @@ def build_launcher(server: str) -> bytes:
         path = f"{shared_module.replace('.', '/')}.py"
         sources[path] = (_SOURCES / path).read_bytes()
     sources |= _read_library_files("h11")  # the launcher's HTTP library
-    buffer = io.BytesIO()
-    buffer.write(b"#!/usr/bin/env python3\n")
-    with zipfile.ZipFile(buffer, "w") as archive:
-        for path, source in sources.items():
-            entry = zipfile.ZipInfo(path)
-            entry.create_system = 3  # Unix, even when built on Windows
-            archive.writestr(entry, source, zipfile.ZIP_DEFLATED)
-    return buffer.getvalue()
+    return bundle.zip_files(sources, b"#!/usr/bin/env python3\n")
 
 
 def _read_library_files(name: str) -> dict[str, bytes]:

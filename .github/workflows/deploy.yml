@@ -1,7 +1,5 @@
-# Deploys when you push to the release branch. Run it manually to deploy or to roll back.
-# Set the repository variables AWS_REGION, AWS_ROLE_ARN (the stack's GitHubRole output) and
-# STATE_MACHINE_ARN (its Deploy output). See `quorumshift manual github-actions`.
-# In quorumshift.toml, build.repository and github.repository must both name this repository.
+# Deploys when you push to the branch below. Run it manually on that branch to deploy or to roll back.
+# See `quorumshift manual github-actions`.
 name: deploy
 
 on:
@@ -10,9 +8,11 @@ on:
   workflow_dispatch:
     inputs:
       action:
-        description: Deploy what you enter below, or roll back to the previous release
+        description: >-
+          First choose the branch that deploys, above. Then deploy what you enter below, deploy the
+          branch's latest commit, or roll back to the previous release
         type: choice
-        options: [deploy, rollback]
+        options: [deploy, deploy-commit, rollback]
         default: deploy
       task-definition:
         description: >-
@@ -63,68 +63,16 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - name: Choose the configuration file, and what a push deploys
-        id: push
-        env:
-          # The path of this environment's configuration file, such as production.toml. If this is
-          # empty, the workflow uses ./quorumshift.toml if it exists.
-          CONFIG: ""
-          # A push deploys this task definition file if it exists.
-          OPTIONAL_TASK_DEFINITION: "task-definition.json"
-          # The path of a file that must exist instead, such as .aws/task-definition.json.
-          TASK_DEFINITION: ""
-          # Set this to true to deploy the image that the task definition names, such as a
-          # third-party server's, instead of the pushed commit's image.
-          PINNED_IMAGE: false
-          ACTION: ${{ inputs.action }}
-          TARGET: ${{ inputs.task-definition || inputs.image }}
-        run: |
-          # Refuse a commit that needs a stack update first, for example to add a migration.
-          if [ -e quorumshift.toml ] || [ -n "$CONFIG" ]; then
-            echo "config=${CONFIG:-quorumshift.toml}"
-          fi >>"$GITHUB_OUTPUT"
-          if [ "$ACTION" = rollback ]; then
-            if [ -n "$TARGET" ]; then
-              echo "::error::A rollback takes no task definition or image. Leave both empty, or choose deploy."
-              exit 2
-            fi
-            echo "task-definition=previous" >>"$GITHUB_OUTPUT"
-          fi
-          if [ "$GITHUB_EVENT_NAME" = workflow_dispatch ]; then
-            exit 0 # a manual run deploys its own inputs
-          fi
-          file=${TASK_DEFINITION:-${OPTIONAL_TASK_DEFINITION:-task-definition.json}}
-          if [ -e "$file" ] || [ -n "$TASK_DEFINITION" ] || [ "$PINNED_IMAGE" = true ]; then
-            echo "task-definition=$file"
-            echo "every-node=true"
-          fi >>"$GITHUB_OUTPUT"
-          if [ "$PINNED_IMAGE" = true ]; then
-            echo "pinned-image=true"
-          else
-            # CodeBuild builds the commit if the configuration sets build.repository. Otherwise,
-            # your own build must have pushed an image that is tagged with the commit's SHA.
-            echo "commit=$GITHUB_REPOSITORY@$GITHUB_SHA"
-          fi >>"$GITHUB_OUTPUT"
-      # In your own repository, replace ./ with <owner>/quorumshift@<commit>. zizmor prefers a newer
-      # syntax for "this repository", but self-hosted runners may not support it yet.
-      - uses: ./ # zizmor: ignore[self-repository]
+      # quorumshift keeps a copy of its action in your repository, so the checkout must come first.
+      - uses: ./ # zizmor: ignore[self-repository] self-hosted runners may lack the newer syntax
         id: deploy
         with:
-          state-machine: ${{ vars.STATE_MACHINE_ARN }}
-          role-to-assume: ${{ vars.AWS_ROLE_ARN }}
-          region: ${{ vars.AWS_REGION }}
-          config: ${{ steps.push.outputs.config }}
-          commit: ${{ steps.push.outputs.commit }}
-          task-definition: ${{ steps.push.outputs.task-definition || inputs.task-definition }}
-          every-node: ${{ steps.push.outputs.every-node || inputs.every-node }}
-          image: ${{ inputs.image }}
-          pinned-image: ${{ steps.push.outputs.pinned-image }}
-          description: ${{ inputs.description || github.event.head_commit.message }}
-          deployment-config: ${{ inputs.deployment-config }}
-          ignore-firing-alarms: ${{ inputs.ignore-firing-alarms }}
-          allow-degraded: ${{ inputs.allow-degraded }}
-          accept-data-loss: ${{ inputs.accept-data-loss }}
-          skip-pre-deploy: ${{ inputs.skip-pre-deploy }}
+          config: quorumshift.toml
+          from-event: true # deploy the pushed commit, or what a manual run's form says
+          # `quorumshift install` fills in these three.
+          state-machine: ""
+          role-to-assume: ""
+          region: ""
       # Upload the HTML report. Anyone with read access to the repository can open it.
       - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         if: ${{ !cancelled() && steps.deploy.outputs.report != '' }}

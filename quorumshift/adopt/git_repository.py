@@ -1,14 +1,10 @@
 """Reads what ``init`` needs from a Git repository: its files, and its name on GitHub."""
 
-import json
 import re
 import subprocess
-from importlib import metadata
+from collections.abc import Iterable
 from pathlib import Path
-from urllib.parse import urlsplit
-from urllib.request import url2pathname
 
-SOURCE_FILE = "source.txt"
 _GITHUB_URL = re.compile(
     r"(?:[a-z+]+://)?(?:[^/]*@)?(?:www\.|ssh\.)?github\.com(?::\d+)?[:/]+"
     r"(?P<name>[\w.-]+/[\w.-]+?)(?:\.git)?/*",
@@ -31,27 +27,10 @@ def list_files(root: Path, pattern: str) -> list[Path]:
     return [root / name for name in names.split("\0") if name]
 
 
-def describe_clone(folder: Path) -> tuple[str, str]:
-    """Return the GitHub repository and the commit of a clone. Either is empty if it's unknown."""
-    if not (folder / ".git").exists():  # Git would describe any repository that contains it
-        return "", ""
-    return find_github_name(folder), _run_git(folder, "rev-parse", "--verify", "HEAD")
-
-
-def find_own_source() -> tuple[str, str]:
-    """Return the GitHub repository and the commit from which quorumshift was installed. Either is
-    empty if it's unknown. ``hatch_build.py`` records them in a wheel, and installers record their
-    own source (PEP 610)."""
-    distribution = metadata.distribution("quorumshift")
-    built_from = (distribution.read_text(f"extra_metadata/{SOURCE_FILE}") or "").split()
-    if len(built_from) == 2:
-        return built_from[0], built_from[1]
-    source = json.loads(distribution.read_text("direct_url.json") or "{}")
-    url, commit = source.get("url", ""), source.get("vcs_info", {}).get("commit_id", "")
-    if not url.startswith("file:"):
-        return _parse_github_url(url), commit
-    name, head = describe_clone(Path(url2pathname(urlsplit(url).path)))
-    return name, head if source.get("dir_info", {}).get("editable") else commit
+def list_ignored(root: Path, files: Iterable[Path]) -> list[str]:
+    """Return those of the files that ``git add --all`` would leave out, as paths from the root."""
+    ignored = ("ls-files", "-zoi", "--exclude-standard", "--", *map(str, files))
+    return [name for name in _run_git(root, "--literal-pathspecs", *ignored).split("\0") if name]
 
 
 def _parse_github_url(url: str) -> str:

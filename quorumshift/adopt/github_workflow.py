@@ -1,27 +1,25 @@
 """Connects a starter to the team's GitHub repository. It adds ``[build]`` and ``[github]``, and
-adapts the example workflow, ``.github/workflows/deploy.yml``."""
+adapts the example workflow, ``.github/workflows/deploy.yml``, to run a copy of the action."""
 
 import itertools
 import json
 import os
-import re
 import tomllib
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from quorumshift import bundle
-from quorumshift.adopt.git_repository import find_github_name, find_own_source
-from quorumshift.config.folders import find_root
+from quorumshift.adopt import local_action
+from quorumshift.adopt.git_repository import find_github_name
+from quorumshift.adopt.workflow_file import Workflow, escape_pattern, quote
+from quorumshift.adopt.workflow_review import Target, find_steps
+from quorumshift.config import Configuration
+from quorumshift.config.folders import find_root, find_task_definition
+from quorumshift.config.inheritance import read_config_file
 from quorumshift.domain.environments import is_protected
+from quorumshift.files import BadFile
 
 _EXAMPLE = Path(".github", "workflows", "deploy.yml")
-_MARK = " # `quorumshift install` fills this in"
-PLACEHOLDERS = {
-    "state-machine": "state-machine: ${{ vars.STATE_MACHINE_ARN }}" + _MARK,
-    "role-to-assume": "role-to-assume: ${{ vars.AWS_ROLE_ARN }}" + _MARK,
-    "region": "region: ${{ vars.AWS_REGION }}" + _MARK,
-}
-"""The lines of a new workflow that ``install`` replaces, by the name of the action's input."""
 _TABLES = """
 # CodeBuild builds each commit that the workflow deploys. A private repository needs the connection.
 [build]
@@ -70,55 +68,78 @@ def connect_to_github(draft: Draft, context: Path) -> None:
         draft.summary = f"Kept {existing[0]}, which already deploys {file}."
         return
 
-    suffixes = itertools.chain(("", f"-{branch}"), (f"-{number}" for number in itertools.count(2)))
-    candidates = (root / _EXAMPLE.with_stem(f"deploy-{name}{suffix}") for suffix in suffixes)
-    workflow = next(path for path in candidates if not os.path.lexists(path))
-    shown = Path(os.path.relpath(workflow))
-    source, commit = find_own_source()
-    action = f"{source or '<owner>/quorumshift'}@{commit or '<commit>'}"
-    if not (source and commit):
-        to_dos.append(
-            f"complete `uses: {action}` in {shown}, because quorumshift wasn't installed from a "
-            "GitHub repository"
-        )
-    prefix = "" if file.stem == "quorumshift" else f"{file.stem}."
-    config, task_definition = folder / file.name, folder / f"{prefix}task-definition.json"
-    if task_definition.exists():
+    numbers = (f"-{number}" for number in itertools.count(2))
+    for suffix in itertools.chain(("", f"-{branch}"), numbers):
+        workflow = root / _EXAMPLE.with_stem(f"deploy-{name}{suffix}")
+        action = local_action.name_folder(name + suffix)
+        if not (os.path.lexists(workflow) or os.path.lexists(root / action)):
+            break
+    config = folder / file.name
+    if (task_definition := find_task_definition(config)).exists():
         to_dos.append(f"a push deploys {task_definition.name}, so set github.register in {file}")
-    # A path filter is a pattern. Any file can affect an image that is built from the root.
-    paths = [context / "**"] + [p for p in (config, workflow) if not p.is_relative_to(context)]
-    patterns = ", ".join(re.sub(r"([][?+!])", r"\\\\\1", _quote(path, root)) for path in paths)
-    path_filter = "" if context == root else f"\n    paths: [{patterns}]"
+    # Any file can affect an image that is built from the root.
+    patterns = [f"{escape_pattern(_from_root(context, root))}/**"]
+    others = (path for path in (config, workflow) if not path.is_relative_to(context))
+    patterns += (escape_pattern(_from_root(path, root)) for path in others)
+    paths = "" if context == root else f"\n    paths: {json.dumps(patterns, ensure_ascii=False)}"
     edits = {
         # The workflow's name is also its concurrency group, which services must not share.
         "name: deploy\n\n": f"name: {workflow.stem}\n\n",
-        "branches: [release]": f"branches: [{branch}]{path_filter}",
-        'CONFIG: ""': f"CONFIG: {_quote(config, root)}",
-        '"task-definition.json"': _quote(task_definition, root),
-        **{line.removesuffix(_MARK): line for line in PLACEHOLDERS.values()},
+        "branches: [release]": f"branches: [{branch}]{paths}",
+        "uses: ./ ": f"uses: ./{action} ",
+        "config: quorumshift.toml": f"config: {quote(_from_root(config, root))}",
     }
     text = (bundle.root() / _EXAMPLE).read_text(encoding="utf-8")
-    text = re.sub(r"# Set the repository variables .*\n.*?\. (?=See )", "# ", text)
-    text = re.sub(r"# In your own.*?- uses: \./[^\n]*", f"- uses: {action}", text, flags=re.S)
     for old, new in edits.items():
         text = text.replace(old, new)
-    draft.files[shown] = text.encode()
+    draft.files[Path(os.path.relpath(workflow))] = text.encode()
+    draft.files |= local_action.build_files(Path(os.path.relpath(root / action)))
     draft.summary = f"The workflow deploys the {branch} branch of {repository or 'the repository'}."
 
 
+def read_workflows(root: Path) -> tuple[list[Workflow], list[str]]:
+    """Return the repository's workflows, and an error for each one that can't be read."""
+    workflows, errors = [], []
+    for path in sorted((root / _EXAMPLE.parent).glob("*.y*ml")):
+        try:
+            workflows.append(Workflow(Path(os.path.relpath(path))))
+        except BadFile as error:
+            errors.append(str(error))
+    return workflows, errors
+
+
 def find_workflows(file: Path) -> list[Path]:
-    """Return the workflows whose ``CONFIG`` is this configuration file."""
+    """Return the workflows that deploy this configuration file."""
     folder = file.parent.resolve()
     root = find_root(folder)
-    line = f" CONFIG: {_quote(folder / file.name, root)}".encode()
-    return [
-        Path(os.path.relpath(path))
-        for path in sorted((root / _EXAMPLE.parent).glob("*.y*ml"))
-        if path.is_file() and os.access(path, os.R_OK) and line in path.read_bytes()
-    ]
+    target = Target(_from_root(folder / file.name, root))
+    return [one.file for one in read_workflows(root)[0] if find_steps(one, target)]
+
+
+def describe_target(file: Path, configuration: Configuration) -> Target:
+    """Return what the workflow for this configuration file has to match."""
+    folder, build = file.parent.resolve(), configuration.build
+    root = find_root(folder)
+    files = [path.resolve() for path in read_config_file(file).texts]
+    if (task_definition := find_task_definition(folder / file.name)).exists():
+        files.append(task_definition)
+    if build.repository:
+        files.append(root / build.dockerfile)
+    return Target(
+        config=_from_root(folder / file.name, root),
+        action_folder=local_action.name_folder(configuration.service.name),
+        machine_name=configuration.names.deploy,
+        branch=build.branch,
+        environment=configuration.github.environment,
+        context=build.context if build.repository else "",
+        files=[_from_root(path, root) for path in files if path.is_relative_to(root)],
+    )
+
+
+def _from_root(path: Path, root: Path) -> str:
+    return os.fsencode(path.relative_to(root).as_posix()).decode(errors="replace")
 
 
 def _quote(path: Path, root: Path) -> str:
-    """Return the path from the root, as a string for TOML or YAML."""
-    relative = os.fsencode(path.relative_to(root).as_posix()).decode(errors="replace")
-    return json.dumps(relative, ensure_ascii=False)
+    """Return the path from the root, as a string for TOML."""
+    return json.dumps(_from_root(path, root), ensure_ascii=False)

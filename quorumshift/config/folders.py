@@ -21,3 +21,9 @@ def find_build_root(file: Path, build: Build) -> Path:
     if not build.repository and (folder / build.dockerfile).is_file():
         return folder
     return find_root(folder)
+
+
+def find_task_definition(file: Path) -> Path:
+    """Return the task definition file that a push deploys with this configuration, if it exists."""
+    prefix = "" if file.stem == "quorumshift" else f"{file.stem}."
+    return file.with_name(f"{prefix}task-definition.json")

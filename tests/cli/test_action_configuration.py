@@ -33,7 +33,7 @@ from tests.crash.aws import ALARM
 from tests.crash.machines import DEPLOY
 from tests.crash.world import FIRST
 from tests.engines.rolling.terminal import terminal
-from tests.rehearsal.action.push_workflow import evaluate_push_inputs
+from tests.github.push_inputs import compute_push_inputs
 from tests.service_lifecycle.simulation import SimulatedService
 
 COMMIT = "0a1b2c3"
@@ -52,7 +52,6 @@ trial = {requests = 0}
 def checkout(tmp_path, monkeypatch):
     """The commit adds the step "seed", which the simulated stacks don't have."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("tests.rehearsal.action.push_workflow.ROOT", tmp_path)
     Path(FILE).write_text(CONFIGURATION + SEED_STEP)
 
 
@@ -92,7 +91,7 @@ def run_job(service, expected_end, **action_inputs):
 @pytest.mark.extended
 def test_a_push_is_refused_if_the_stacks_lack_its_migration(service):
     service.source.tags[COMMIT] = service.source.tags[service.push_image()]
-    push = evaluate_push_inputs("team/app", COMMIT, Path.cwd())
+    push = compute_push_inputs(Path.cwd(), COMMIT)
     revisions = len(service.source.revisions)
     assert 'lack: pre-deploy step "seed"' in run_job(service, "Failed", **push)
     assert (service.deployments, len(service.source.revisions)) == ({}, revisions)
@@ -111,7 +110,7 @@ def test_a_push_with_a_new_variable_is_refused_and_then_deploys_it_with_its_code
     Path(FILE).write_text(CONFIGURATION.replace("8080", '8080, environment.SETTING = "db.test"'))
     tag = service.push_image()
     service.source.tags[COMMIT] = service.source.tags[tag]
-    push = evaluate_push_inputs("team/app", COMMIT, Path.cwd())
+    push = compute_push_inputs(Path.cwd(), COMMIT)
     refusal = run_job(service, "Failed", **push)
     assert "differ in service.environment.SETTING. Run `quorumshift install`" in refusal
     assert "db.test" not in refusal + read_request(**push)
@@ -226,7 +225,7 @@ def test_an_invalid_file_blocks_only_a_new_version_that_sets_config():
 
 def test_a_push_without_quorumshift_toml_compares_no_safeguards():
     Path(FILE).unlink()
-    push = evaluate_push_inputs("team/app", COMMIT, Path.cwd())
+    push = compute_push_inputs(Path.cwd(), COMMIT)
     assert read_safeguards(read_inputs(**push)) is None
 
 

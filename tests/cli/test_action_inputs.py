@@ -8,8 +8,8 @@ from quorumshift.cli.action.request import BadInput, asked
 from quorumshift.cli.action.rerun import list_names
 from quorumshift.config import load
 from quorumshift.domain.request.containers import PENDING_IMAGE
+from tests.github.push_inputs import compute_push_inputs, load_workflow
 from tests.rehearsal.action.action_runner import ROOT
-from tests.rehearsal.action.push_workflow import WORKFLOW, evaluate_push_inputs
 
 URI = "123456789012.dkr.ecr.us-east-1.amazonaws.com/app:v2"
 PLACEHOLDER = "<IMAGE1_NAME>"
@@ -79,15 +79,18 @@ def test_attempts_have_distinct_names_even_with_a_long_job_id():
     assert [len(name) for name in names] == [80] * 6
 
 
-def test_the_root_configuration_matches_the_workflow(tmp_path):
+def test_the_root_configuration_matches_the_workflow():
     configuration = load(ROOT / "quorumshift.toml")
     github, build = configuration.github, configuration.build
-    push = evaluate_push_inputs(github.repository, "0a1b2c3", tmp_path)
+    workflow, push = (
+        load_workflow("deploy"),
+        compute_push_inputs(ROOT, "0a1b2c3", github.repository),
+    )
     inputs = read_inputs(commit=push["commit"], config=str(ROOT / push["config"]))
     source = json.loads(inputs.input)["source"]
     assert f"https://github.com/{source['repository']}" == build.repository
-    assert WORKFLOW["jobs"]["deploy"].get("environment", "") == github.environment
-    assert WORKFLOW[True]["push"]["branches"] == [build.branch]  # YAML reads `on` as true
+    assert workflow["jobs"]["deploy"].get("environment", "") == github.environment
+    assert workflow[True]["push"]["branches"] == [build.branch]  # YAML reads `on` as true
 
 
 def test_allow_degraded_is_only_sent_when_it_is_true():

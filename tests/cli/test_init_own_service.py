@@ -1,9 +1,6 @@
 """``init`` starts off a team with its own Raft service, from what its Git repository says."""
 
-import json
 import os
-import subprocess
-from importlib import metadata
 from pathlib import Path
 
 import pytest
@@ -16,34 +13,11 @@ from tests.cli.test_init_git import git
 from tests.github.test_linters import run_linter
 
 WORKFLOW = Path(".github/workflows/deploy-orders.yml")
-COMMIT = "0123456789" * 4
 TOKEN = "ghp_secret"
 
 
 @pytest.fixture
-def installed_from(monkeypatch):
-    """Return a function that sets quorumshift's ``direct_url.json``, as an installer would."""
-
-    def record(source, built_from=None):
-        read_text = metadata.PathDistribution.read_text
-        monkeypatch.setattr(
-            metadata.PathDistribution,
-            "read_text",
-            lambda self, name: (
-                source and json.dumps(source)
-                if name == "direct_url.json"
-                else built_from
-                if name == "extra_metadata/source.txt"
-                else read_text(self, name)
-            ),
-        )
-
-    record({"url": "https://github.com/tools/quorumshift", "vcs_info": {"commit_id": COMMIT}})
-    return record
-
-
-@pytest.fixture
-def repository(tmp_path, monkeypatch, installed_from):
+def repository(tmp_path, monkeypatch):
     """The current folder: a repository with a Dockerfile, and no remote."""
     root = tmp_path / "orders"
     root.mkdir()
@@ -83,7 +57,8 @@ def test_the_starter_is_private_alerts_someone_and_is_backed_up(repository, caps
     job, steps = read_job(repository)
     assert job.get("environment", "") == configuration.github.environment == ""
     assert "if" not in steps["deploy"]  # a job that skips its deployment would pass
-    assert steps["deploy"]["uses"] == f"tools/quorumshift@{COMMIT}"
+    assert steps["deploy"]["uses"] == "./.github/actions/quorumshift-orders"
+    assert (repository / steps["deploy"]["uses"] / "action.yml").exists()
 
 
 @pytest.mark.parametrize(
@@ -156,7 +131,7 @@ def test_paths_in_a_subfolder_start_at_the_repositorys_root(
     init(capsys)
     build = load(folder / "quorumshift.toml").build
     assert (build.dockerfile, build.context) == (dockerfile, context)
-    assert read_job(repository)[1]["push"]["env"]["CONFIG"] == "services/orders/quorumshift.toml"
+    assert read_job(repository)[1]["deploy"]["with"]["config"] == "services/orders/quorumshift.toml"
 
 
 def test_a_path_that_the_build_cannot_use_is_reported(repository, capsys):
@@ -167,9 +142,11 @@ def test_a_path_that_the_build_cannot_use_is_reported(repository, capsys):
 
 def test_existing_files_are_kept(repository, capsys):
     WORKFLOW.parent.mkdir(parents=True)
-    WORKFLOW.write_text('ours\n CONFIG: "quorumshift.toml"')
+    WORKFLOW.write_text(
+        ours := "jobs: {a: {steps: [with: {state-machine: a, config: quorumshift.toml}]}}"
+    )
     assert f"Kept {WORKFLOW}" in init(capsys)
-    assert WORKFLOW.read_text().startswith("ours")
+    assert WORKFLOW.read_text() == ours
 
     WORKFLOW.unlink()
     Path("quorumshift.toml").write_text("ours")
@@ -183,43 +160,6 @@ def test_nothing_is_left_if_the_workflow_cannot_be_written(repository, capsys):
     assert main(["init"]) == 2
     assert f"cannot write {WORKFLOW}" in capsys.readouterr().err
     assert not Path("quorumshift.toml").exists()
-
-
-@pytest.mark.parametrize("kind", ["commit", "editable", "folder"])
-def test_the_action_is_pinned_to_the_clone_that_was_installed(
-    repository, tmp_path, installed_from, capsys, kind
-):
-    """A copy of a folder has no known commit, because the folder may have changed since."""
-    clone = tmp_path / "my clone"
-    git(tmp_path, "init", "--quiet", clone)
-    git(clone, "commit", "--quiet", "--allow-empty", "--message", "Start")
-    git(clone, "remote", "add", "origin", f"https://{TOKEN}@github.com/tools/fork.git")
-    head = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=clone, text=True).strip()
-    details, commit = {
-        "commit": ({"vcs_info": {"commit_id": COMMIT}}, COMMIT),
-        "editable": ({"dir_info": {"editable": True}}, head),
-        "folder": ({"dir_info": {}}, "<commit>"),
-    }[kind]
-    installed_from({"url": clone.as_uri().replace("file://", "file://localhost"), **details})
-    printed = init(capsys)
-    assert read_job(repository)[1]["deploy"]["uses"] == f"tools/fork@{commit}"
-    assert ("to do: complete `uses:" in printed) == (kind == "folder")
-
-
-@pytest.mark.parametrize("is_recorded", [True, False])
-def test_a_wheel_leaves_the_action_for_the_user_to_pin(
-    repository, installed_from, capsys, is_recorded
-):
-    git(repository, "remote", "add", "origin", "https://github.com/acme/shop")
-    wheel = {"url": (repository / "quorumshift.whl").as_uri(), "archive_info": {}}
-    installed_from(wheel if is_recorded else None)
-    assert "to do: complete `uses: <owner>/quorumshift@<commit>`" in init(capsys)
-
-
-def test_a_wheel_that_was_built_in_a_clone_pins_the_action(repository, installed_from, capsys):
-    installed_from({"url": "file:///quorumshift.whl"}, built_from=f"tools/fork {COMMIT}")
-    init(capsys)
-    assert read_job(repository)[1]["deploy"]["uses"] == f"tools/fork@{COMMIT}"
 
 
 @pytest.mark.extended

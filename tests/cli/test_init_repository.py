@@ -13,7 +13,6 @@ from quorumshift.adopt.existing_vpc import draft_network
 from quorumshift.adopt.github_workflow import find_workflows
 from quorumshift.cli import questions
 from quorumshift.cli.commands.install.takeover import explain_takeover
-from quorumshift.cli.commands.install.workflow import fill_in
 from quorumshift.cli.main import main
 from quorumshift.config import load
 from quorumshift.config.inheritance import read_config_file
@@ -23,7 +22,6 @@ from tests.cli.test_init_git import git
 from tests.github.push_inputs import compute_push_inputs
 
 FILE = Path("quorumshift.toml")
-INPUTS = {"state-machine": "arn:machine", "role-to-assume": "arn:role", "region": "eu-west-1"}
 
 
 @pytest.fixture(autouse=True)
@@ -87,10 +85,11 @@ def test_each_service_gets_its_own_name_workflow_filter_and_task_definition(root
         workflow, push, steps = read_workflow(folder / FILE)
         assert workflow["name"] == f"deploy-{name}"
         assert push["paths"] == [f"{folder}/**", f".github/workflows/deploy-{name}.yml"]
-        variables = {key: value for key, value in steps["push"]["env"].items() if "TASK" in key}
-        assert "task-definition" not in compute_push_inputs(root, "0a", **variables)
+        assert steps["deploy"]["uses"] == f"./.github/actions/quorumshift-{name}"
+        config = steps["deploy"]["with"]["config"]
+        assert "task-definition" not in compute_push_inputs(root, "0a", config=config)
         Path(folder, "task-definition.json").touch()
-        pushed = compute_push_inputs(root, "0a", **variables)
+        pushed = compute_push_inputs(root, "0a", config=config)
         assert pushed["task-definition"] == f"{folder}/task-definition.json"
         names.add(name)
     assert len(names) == len(folders)
@@ -102,8 +101,10 @@ def test_two_files_in_one_folder_are_two_services(server):
     init(".", "--server", server, dockerfile=dockerfile)
     init(".", "--server", server, "--config", "carts.toml", dockerfile="")
     assert [load(file).service.name for file in (FILE, "carts.toml")] == ["shop", "carts"]
-    variables = read_workflow("carts.toml")[2]["push"]["env"]
-    assert variables["OPTIONAL_TASK_DEFINITION"] == "carts.task-definition.json"
+    Path("carts.task-definition.json").touch()
+    config = read_workflow("carts.toml")[2]["deploy"]["with"]["config"]
+    pushed = compute_push_inputs(".", "0a", config=config)
+    assert pushed["task-definition"] == "carts.task-definition.json"
 
 
 def test_a_given_name_that_is_taken_is_reported_and_gets_another_workflow(capsys):
@@ -205,29 +206,6 @@ def test_a_public_service_uses_only_zones_that_have_both_kinds_of_subnet():
     ]
     with pytest.raises(InvalidRequest, match="and a public subnet"):
         draft_network("vpc", private, is_public=True)
-
-
-def test_install_fills_in_only_the_placeholders_and_only_once():
-    init()
-    (file,) = find_workflows(FILE)
-    file.write_bytes(file.read_bytes().replace(b"\n", b"\r\n") + b"# ours \xff\r\n")
-    before = file.read_bytes().splitlines(keepends=True)
-    assert "git push origin HEAD HEAD:release" in fill_in(file, INPUTS, "release")
-    after = file.read_bytes().splitlines(keepends=True)
-    changed = [new for old, new in zip(before, after, strict=True) if old != new]
-    assert changed == [f"          {key}: {value}\r\n".encode() for key, value in INPUTS.items()]
-    assert fill_in(file, INPUTS, "release") == ""
-    other_region = INPUTS | {"state-machine": "arn:other"}
-    assert "`state-machine: arn:other`" in fill_in(file, other_region, "release")
-    assert file.read_bytes() == b"".join(after)
-    assert [*file.parent.iterdir()] == [file]
-
-
-def test_install_leaves_a_workflow_that_uses_variables_alone():
-    file, text = Path("old.yml"), "state-machine: ${{ vars.STATE_MACHINE_ARN }}\n"
-    file.write_text(text)
-    assert fill_in(file, INPUTS, "release") == ""
-    assert file.read_text() == text
 
 
 def test_install_refuses_the_stacks_of_another_program_but_not_a_moved_dockerfile():

@@ -1,7 +1,7 @@
 """Tests that a GitHub push deploys the settings in task-definition.json with the commit's image.
 
 ``PENDING_IMAGE`` is the placeholder in an intermediate revision, which is registered before the
-image is known. With ``PINNED_IMAGE``, the workflow deploys the file's image instead of the
+image is known. With ``pinned-image``, the workflow deploys the file's image instead of the
 commit's.
 """
 
@@ -23,7 +23,7 @@ from quorumshift.domain.request.containers import PENDING_IMAGE
 from quorumshift.domain.request.request import parse_request
 from tasks import register_task_definition
 from tests.config.files import MINIMAL_TOML
-from tests.rehearsal.action.push_workflow import evaluate_push_inputs
+from tests.github.push_inputs import compute_push_inputs
 from tests.usecases.revision_account import OWN_REPOSITORY, Account
 
 BUILD = '[build]\nrepository = "https://github.com/team/app"\n'
@@ -35,7 +35,6 @@ FILE, STALE, ENVOY = "task-definition.json", f"{OWN_REPOSITORY}:deleted", "envoy
 @pytest.fixture(autouse=True)
 def checkout(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("tests.rehearsal.action.push_workflow.ROOT", tmp_path)
 
 
 @pytest.fixture
@@ -65,12 +64,12 @@ def read_inputs(inputs, event="push"):
     )
 
 
-def read_push_inputs():
-    return read_inputs(evaluate_push_inputs("team/app", COMMIT, Path.cwd()))
+def read_push_inputs(**step):
+    return read_inputs(compute_push_inputs(Path.cwd(), COMMIT, **step))
 
 
-def deploy_push(account):
-    inputs = read_push_inputs()
+def deploy_push(account, **step):
+    inputs = read_push_inputs(**step)
     revision = account.definitions.register_file(inputs.definition)
     return account.deploy(**json.loads(inputs.naming(revision).input))
 
@@ -97,11 +96,10 @@ def test_a_push_deploys_its_image_with_the_files_settings(account, configuration
 
 
 @pytest.mark.extended
-def test_a_pinned_image_is_deployed_even_with_a_build(account, monkeypatch):
-    monkeypatch.setenv("PINNED_IMAGE", "true")
+def test_a_pinned_image_is_deployed_even_with_a_build(account):
     Path("quorumshift.toml").write_text(MINIMAL_TOML + BUILD)
     write_task_definition(app=f"{OWN_REPOSITORY}:old")
-    deploy_push(account)
+    deploy_push(account, pinned_image="true")
     assert account.runs == account.old  # the serving digest is still that of the old image
     assert account.variables == {"LEVEL": "debug"}
 
@@ -115,11 +113,10 @@ def test_a_pinned_image_is_deployed_even_with_a_build(account, monkeypatch):
         pytest.param("", "", {"image": COMMIT}, id="no build"),
     ],
 )
-def test_a_push_is_built_if_the_merged_configuration_has_a_build(monkeypatch, base, own, expected):
-    monkeypatch.setenv("CONFIG", "production.toml")
+def test_a_push_is_built_if_the_merged_configuration_has_a_build(base, own, expected):
     Path("base.toml").write_text(MINIMAL_TOML + base)
     Path("production.toml").write_text(f'extends = "base.toml"\n{own}')
-    request = json.loads(read_push_inputs().input)
+    request = json.loads(read_push_inputs(config="production.toml").input)
     assert {key: request[key] for key in request.keys() & {"image", "source"}} == expected
 
 
@@ -154,20 +151,18 @@ def test_an_invalid_use_of_the_commit_input_is_rejected(inputs, error):
         read_inputs({"commit": f"team/app@{COMMIT}"} | inputs)
 
 
-def test_a_push_reads_the_configured_path_and_fails_if_it_is_missing(monkeypatch):
-    monkeypatch.setenv("TASK_DEFINITION", ".aws/my task.json")
+def test_a_push_reads_the_configured_path_and_fails_if_it_is_missing():
     with pytest.raises(BadInput, match="no such file"):
-        read_push_inputs()
+        read_push_inputs(task_definition=".aws/my task.json")
     write_task_definition(app=STALE)
     Path(".aws").mkdir()
     Path(FILE).rename(".aws/my task.json")
-    assert read_push_inputs().definition["family"] == "app"
+    assert read_push_inputs(task_definition=".aws/my task.json").definition["family"] == "app"
 
 
-def test_pinned_image_without_a_task_definition_file_is_rejected(monkeypatch):
-    monkeypatch.setenv("PINNED_IMAGE", "true")
+def test_pinned_image_without_a_task_definition_file_is_rejected():
     with pytest.raises(BadInput, match="no such file"):
-        read_push_inputs()
+        read_push_inputs(pinned_image="true")
 
 
 def test_pinned_image_cannot_be_combined_with_the_image_input():

@@ -1,31 +1,45 @@
-"""Reads the GitHub workflows, and runs the example workflow's step that chooses what to deploy."""
+"""Reads the GitHub workflows, and works out what the action deploys for an event."""
 
-import os
-import subprocess
+import contextlib
+import json
+import tempfile
+from pathlib import Path
 
 import yaml
 
+from quorumshift.cli.action.event import apply_event
 from tests.config.files import ROOT
 
-
-def load_workflow_jobs(workflow):
-    return yaml.safe_load((ROOT / f".github/workflows/{workflow}.yml").read_text())["jobs"]
+COMMIT_MESSAGE = "Fix the lobby\n\nIt was empty."
 
 
-def compute_push_inputs(folder, commit, **variables):
-    """Return the inputs that the example workflow passes to the action when ``folder`` is
-    pushed."""
-    steps = {step.get("id"): step for step in load_workflow_jobs("deploy")["deploy"]["steps"]}
-    job_variables = {
-        "GITHUB_REPOSITORY": "a/b",
-        "GITHUB_EVENT_NAME": "push",
-        "GITHUB_SHA": commit,
-        "GITHUB_OUTPUT": "/dev/stdout",
+def load_workflow(name):
+    return yaml.safe_load((ROOT / f".github/workflows/{name}.yml").read_text())
+
+
+def load_workflow_jobs(name):
+    return load_workflow(name)["jobs"]
+
+
+def compute_push_inputs(folder, commit, repository="team/app", form=None, **inputs):
+    """Return the inputs that ``from-event`` stands for when ``folder`` is pushed, or else in a
+    manual run with this ``form``. ``inputs`` are the step's others, with ``_`` for ``-``."""
+    event = {"head_commit": {"message": COMMIT_MESSAGE}} if form is None else {"inputs": form}
+    variables = {f"QUORUMSHIFT_{name.upper()}": value for name, value in inputs.items()}
+    with tempfile.TemporaryDirectory() as temporary, contextlib.chdir(folder):
+        (file := Path(temporary, "event.json")).write_text(json.dumps(event))
+        variables = apply_event(
+            variables
+            | {
+                "QUORUMSHIFT_FROM_EVENT": "true",
+                "GITHUB_EVENT_NAME": "push" if form is None else "workflow_dispatch",
+                "GITHUB_EVENT_PATH": str(file),
+                "GITHUB_REPOSITORY": repository,
+                "GITHUB_SHA": commit,
+            }
+        )
+    return {
+        name.removeprefix("QUORUMSHIFT_").lower().replace("_", "-"): value
+        for name, value in variables.items()
+        if value and name.startswith("QUORUMSHIFT_") and name != "QUORUMSHIFT_FROM_EVENT"
     }
-    script = ["bash", "-ec", steps["push"]["run"]]
-    printed = subprocess.check_output(
-        script, cwd=folder, env=os.environ | job_variables | variables, text=True
-    )
-    outputs = dict(line.split("=") for line in printed.splitlines())
-    assert all(f"steps.push.outputs.{key} " in steps["deploy"]["with"][key] for key in outputs)
-    return outputs

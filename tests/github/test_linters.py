@@ -65,7 +65,8 @@ def test_the_workflows_in_the_manual_pass_both_linters(tmp_path: Path, page: str
     if text.startswith("jobs:"):
         text = f"on: push\n{text}"
     workflow = tmp_path / "workflow.yml"
-    workflow.write_text(text.replace("<owner>", "owner").replace("<commit>", "a" * 40))
+    # Like deploy.yml, the manual avoids a syntax that self-hosted runners may lack.
+    workflow.write_text(re.sub(r"uses: \./.*", r"\g<0> # zizmor: ignore[self-repository]", text))
     for linted in (
         run_linter("actionlint", "-shellcheck=", "-pyflakes=", workflow),
         run_linter("zizmor", "--offline", "--strict-collection", workflow),

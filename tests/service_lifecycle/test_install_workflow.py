@@ -42,7 +42,7 @@ def main(folder, engine):
             Url=f"https://{GITHUB}", ClientIDList=["sts.amazonaws.com"]
         )
         account.push_image("v1")
-        assert "Wrote the role" in terminal.run(INSTALL)
+        assert "git push origin HEAD:release" in terminal.run(INSTALL)
 
         workflow = terminal.project / ".github/workflows/deploy-orders.yml"
         steps = yaml.safe_load(workflow.read_text())["jobs"]["deploy"]["steps"]

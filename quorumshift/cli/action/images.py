@@ -18,8 +18,8 @@ from quorumshift.report.model.execution import ExecutionRecord
 
 _SHORT_SHA_LENGTH = 7
 _HOW_TO_PIN = (
-    "If the file pins its image on purpose, set PINNED_IMAGE to true in the example workflow, or "
-    "pass pinned-image: true instead of image in your own"
+    "If the file pins its image on purpose, set pinned-image: true instead of image or commit, or "
+    "set PINNED_IMAGE to true if the workflow has that variable"
 )
 
 
@@ -56,7 +56,7 @@ def warn_of_unchanged_image(
         return []
     return [
         f"This job deploys the image in {path}, which may not contain the pushed commit {commit}. "
-        "To deploy the commit, copy the current deploy.yml, or set the image or source input. If "
+        "To deploy the commit, set from-event: true, or the image or source input. If "
         "the file already has the right image, set pinned-image: true."
     ]
 

@@ -11,6 +11,7 @@ import sys
 from types import FrameType
 
 from quorumshift.cli.action.deploy import deploy
+from quorumshift.cli.action.event import apply_event
 from quorumshift.cli.action.request import BadInput, asked
 from quorumshift.cli.action.wait import wait
 from quorumshift.cli.errors import ExitCode, install_traceback_escaping
@@ -26,7 +27,7 @@ def main() -> int:
     install_traceback_escaping(escape_job_log_line)
     log = JobLog(sys.stdout)
     try:
-        inputs = asked(os.environ)  # parses and validates the action's inputs
+        inputs = asked(apply_event(os.environ))  # parses and validates the action's inputs
         log = JobLog(sys.stdout, lambda text: address_quoted_commands(text, inputs.machine))
         step = wait if inputs.wait else deploy
         return step(inputs, os.environ, log)

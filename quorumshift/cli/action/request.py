@@ -96,14 +96,14 @@ def asked(environment: Mapping[str, str]) -> Asked:
     if not _MACHINE.fullmatch(machine):
         raise BadInput(
             f"state-machine: {machine!r} is not a state machine ARN; use the Deploy output from "
-            "the service's CloudFormation stack. If `quorumshift init` wrote this workflow, run "
+            "the service's CloudFormation stack. If the input is empty, run "
             "`quorumshift install` and commit the workflow again"
         )
     name = _name(environment)
     request = _request({**environment, **_resolve_commit(environment)})
     wait = environment.get("QUORUMSHIFT_WAIT", "").strip()
     outcome = environment.get("QUORUMSHIFT_OUTCOME", "").strip()
-    skip_queue = bool(_flag(environment, "skip-queue"))
+    skip_queue = bool(read_flag(environment, "skip-queue"))
     if skip_queue and wait != BEFORE:
         raise BadInput("skip-queue: move this input to the step that has wait: before")
     config = environment.get("QUORUMSHIFT_CONFIG", "").strip()
@@ -114,7 +114,7 @@ def asked(environment: Mapping[str, str]) -> Asked:
         return Asked(machine, name, "{}", "", wait=wait, outcome=outcome, skip_queue=skip_queue)
     file = str(request.get("taskDefinition", ""))
     has_image = "image" in request or "source" in request
-    is_pinned = _flag(environment, "pinned-image")
+    is_pinned = read_flag(environment, "pinned-image")
     if is_pinned and (has_image or not file):
         raise BadInput("pinned-image: requires task-definition, without image or source")
     definition, warnings = None, []
@@ -167,7 +167,7 @@ def _resolve_commit(environment: Mapping[str, str]) -> dict[str, str]:
     return {"QUORUMSHIFT_SOURCE": commit} if has_build else {"QUORUMSHIFT_IMAGE": parts["commit"]}
 
 
-def _flag(environment: Mapping[str, str], name: str) -> bool | None:
+def read_flag(environment: Mapping[str, str], name: str) -> bool | None:
     text = environment.get(f"QUORUMSHIFT_{name.upper().replace('-', '_')}", "").strip()
     if text not in ("", "true", "false"):
         raise BadInput(f"{name}: {text!r} is not valid; use true or false")
@@ -191,19 +191,19 @@ def _request(environment: Mapping[str, str]) -> dict[str, object]:
         "initiator": _initiator(environment),
     }
     request: dict[str, object] = {key: text.strip() for key, text in given.items() if text}
-    if _flag(environment, "apply-settings"):
+    if read_flag(environment, "apply-settings"):
         request["applySettings"] = True
-    if _flag(environment, "skip-pre-deploy"):
+    if read_flag(environment, "skip-pre-deploy"):
         request["skipPreDeploy"] = True
-    if (irreversible := _flag(environment, "irreversible")) is not None:
+    if (irreversible := read_flag(environment, "irreversible")) is not None:
         request["irreversible"] = irreversible
-    if _flag(environment, "every-node"):
+    if read_flag(environment, "every-node"):
         request["everyNode"] = True
-    if _flag(environment, "ignore-firing-alarms"):
+    if read_flag(environment, "ignore-firing-alarms"):
         request["ignoreFiringAlarms"] = True
-    if _flag(environment, "allow-degraded"):
+    if read_flag(environment, "allow-degraded"):
         request["allowDegraded"] = True
-    if _flag(environment, "accept-data-loss"):
+    if read_flag(environment, "accept-data-loss"):
         request["acceptDataLoss"] = True
     if when_busy := environment.get("QUORUMSHIFT_WHEN_BUSY", "").strip():
         if when_busy not in WHEN_BUSY:

@@ -15,8 +15,8 @@ from awsstage.testing.isolation import NO_ACCOUNT
 ROOT = Path(__file__).parents[3]
 
 
-def load_action_yaml() -> dict[str, Any]:
-    return dict(yaml.safe_load((ROOT / "action.yml").read_text(encoding="utf-8")))
+def load_action_yaml(folder: Path = ROOT) -> dict[str, Any]:
+    return dict(yaml.safe_load((folder / "action.yml").read_text(encoding="utf-8")))
 
 
 @dataclass
@@ -33,10 +33,12 @@ class Runner:
     every_seconds: float = 0.2
     variables: dict[str, str] = field(default_factory=dict)
     """Overrides for the runner's environment."""
+    action: Path = ROOT
+    """The action's folder, which GitHub passes as ``github.action_path``."""
 
     def start(self, machine: str, **inputs: str) -> subprocess.Popen[str]:
         """Start the step for the state machine ARN ``machine``. Its output goes to :attr:`log`."""
-        step = load_action_yaml()["runs"]["steps"][-1]
+        step = load_action_yaml(self.action)["runs"]["steps"][-1]
         script = self.folder / "step.sh"
         script.write_text(step["run"], encoding="utf-8")
         with self.log.open("w") as log:
@@ -73,11 +75,13 @@ class Runner:
 
     def _environment(self, inputs: dict[str, str], step: dict[str, Any]) -> dict[str, str]:
         all_inputs = {
-            name: spec.get("default", "") for name, spec in load_action_yaml()["inputs"].items()
+            name: spec.get("default", "")
+            for name, spec in load_action_yaml(self.action)["inputs"].items()
         }
+        assert inputs.keys() <= all_inputs.keys()
         all_inputs |= inputs
         values = {f"${{{{ inputs.{name} }}}}": text for name, text in all_inputs.items()}
-        values["${{ github.action_path }}"] = str(ROOT)
+        values["${{ github.action_path }}"] = str(self.action)
         values["${{ steps.found.outputs.python-path }}"] = sys.executable
         values["${{ steps.setup.outputs.python-path }}"] = ""
         return {

@@ -20,8 +20,8 @@ from quorumshift_rehearsal.prerequisites import COMMIT, _add_alarm
 from quorumshift_rehearsal.run import Rehearsal
 from quorumshift_rehearsal.samples import ETCD
 from quorumshift_rehearsal.views.outcome import as_json
+from tests.github.push_inputs import compute_push_inputs
 from tests.rehearsal.action.action_runner import ROOT, Runner
-from tests.rehearsal.action.push_workflow import evaluate_push_inputs
 from tests.rehearsal.quick_config import write_quick_config
 
 SPEED = 60
@@ -124,7 +124,7 @@ def make_hung_node_options(engine, folder):
 def make_push_options(folder):
     """Push to ``release``, with the repository's own workflow and configuration."""
     file = ROOT / "quorumshift.toml"
-    inputs = evaluate_push_inputs(load(file).github.repository, COMMIT, folder)
+    inputs = compute_push_inputs(ROOT, COMMIT, load(file).github.repository)
     (folder / inputs["config"]).write_bytes(file.read_bytes())
 
     def begin(now):

@@ -1,7 +1,12 @@
 """Stands in for GitHub: it receives a repository's pushes and ``gh`` commands, and runs its
-deployment workflow against the simulated AWS."""
+deployment workflow against the simulated AWS.
+
+It follows GitHub's "Workflow syntax" and "Events that trigger workflows", and can't fetch an action
+from another repository.
+"""
 
 import itertools
+import json
 import os
 import shlex
 import subprocess
@@ -34,62 +39,68 @@ class GitHub:
             git remote set-url --push origin {self.remote}"""
         )
 
-    def read_release_commit(self):
-        command = ["git", "--git-dir", self.remote, "rev-parse", "release"]
+    def _git(self, *arguments):
+        command = ["git", "--git-dir", self.remote, *arguments]
         return subprocess.check_output(command, text=True).strip()
+
+    def _read_workflow(self, branch, file):
+        return yaml.safe_load(self._git("show", f"{branch}:.github/workflows/{file}"))
+
+    def read_release_commit(self):
+        return self._git("rev-parse", "release")
 
     def run_push(self, world, file="deploy-orders.yml"):
         """Run the workflow for the latest push to ``release``, and return the finished job."""
-        return self._run(world, file, "push", {})
+        workflow = self._read_workflow("release", file)
+        assert "release" in workflow[True]["push"]["branches"]  # YAML reads `on` as true
+        event = {"head_commit": {"message": self._git("log", "-1", "--format=%B", "release")}}
+        return self._run(world, workflow, "release", "push", event)
 
     def run_dispatch(self, world):
-        """Run the workflow as the latest ``gh workflow run`` asked."""
-        _, _, file, _, _, *options = (self._folder / "dispatch").read_text().splitlines()
-        inputs = dict(option.split("=", 1) for option in options[1::2])
-        return self._run(world, file, "workflow_dispatch", inputs)
+        """Run the workflow as the latest ``gh workflow run`` asked. The workflow must be on the
+        default branch, but the run uses the chosen branch's latest commit."""
+        _, _, file, _, branch, *options = (self._folder / "dispatch").read_text().splitlines()
+        assert "workflow_dispatch" in self._read_workflow("main", file)[True]
+        workflow = self._read_workflow(branch, file)
+        fields = workflow[True]["workflow_dispatch"]["inputs"]
+        given = dict(option.split("=", 1) for option in options[1::2])
+        assert all(v in fields[name].get("options", [v]) for name, v in given.items())
+        # The event has a Boolean as a string.
+        form = {name: "false" for name, field in fields.items() if field["type"] == "boolean"}
+        form |= {name: field["default"] for name, field in fields.items() if "default" in field}
+        return self._run(world, workflow, branch, "workflow_dispatch", {"inputs": form | given})
 
-    def _run(self, world, file, event, inputs):
+    def _run(self, world, workflow, branch, event_name, event):
         run_id = str(next(self._run_ids))
-        checkout = self._folder / f"run-{run_id}"
-        subprocess.run(["git", "clone", "-qb", "release", self.remote, checkout], check=True)
-        workflow = yaml.safe_load((checkout / ".github" / "workflows" / file).read_text())
-        declared = workflow[True]["workflow_dispatch"]["inputs"]  # YAML reads `on` as true
-        assert inputs.keys() <= declared.keys()
+        (workspace := self._folder / f"run-{run_id}").mkdir()
+        (event_file := self._folder / "event.json").write_text(json.dumps(event))
         job = workflow["jobs"]["deploy"]
-        steps = {step.get("id"): step for step in job["steps"]}
-        context = {f"inputs.{name}": value for name, value in inputs.items()}
-
-        def evaluate(expressions):
-            """Evaluate each ``${{ a || b }}``, and keep any other value."""
-            values = {}
-            for name, text in expressions.items():
-                if str(text).startswith("${{"):
-                    alternatives = text.strip("${} ").split(" || ")
-                    text = next(filter(None, map(context.get, alternatives)), "")
-                values[name] = str(text).lower() if isinstance(text, bool) else text
-            return values
-
+        for step in job["steps"]:
+            inputs = {name: _to_text(value) for name, value in step.get("with", {}).items()}
+            if step["uses"].startswith("actions/checkout@"):
+                assert inputs.keys() <= {"persist-credentials"}
+                subprocess.run(["git", "clone", "-qb", branch, self.remote, workspace], check=True)
+            elif step.get("id") == "deploy":
+                break
+        # A local action's path starts at the workspace, which is empty until the checkout.
+        assert step["uses"].startswith("./")
         variables = {
-            "GITHUB_EVENT_NAME": event,
+            "GITHUB_EVENT_NAME": event_name,
+            "GITHUB_EVENT_PATH": str(event_file),
             "GITHUB_REPOSITORY": REPOSITORY,
-            "GITHUB_SHA": self.read_release_commit(),
+            "GITHUB_SHA": self._git("rev-parse", branch),
         }
-        output = checkout / "push-output"
-        script_variables = evaluate(steps["push"]["env"]) | {"GITHUB_OUTPUT": str(output)}
-        script = ["bash", "-ec", steps["push"]["run"]]
-        subprocess.run(
-            script, cwd=checkout, env=os.environ | variables | script_variables, check=True
-        )
-        for line in output.read_text().splitlines():
-            name, _, value = line.partition("=")
-            context[f"steps.push.outputs.{name}"] = value
-        action_inputs = evaluate(steps["deploy"]["with"])
         environment = job.get("environment", "")
-        token = make_github_token(REPOSITORY, "refs/heads/release", environment=environment)
+        token = make_github_token(REPOSITORY, f"refs/heads/{branch}", environment=environment)
         world.client("sts").assume_role_with_web_identity(
-            RoleArn=action_inputs["role-to-assume"], RoleSessionName="job", WebIdentityToken=token
+            RoleArn=inputs["role-to-assume"], RoleSessionName="job", WebIdentityToken=token
         )
-        runner = Runner(checkout, world, run_id=run_id, every_seconds=5, variables=variables)
-        runner.start(action_inputs["state-machine"], **action_inputs).wait(1200)
+        runner = Runner(workspace, world, run_id=run_id, every_seconds=5, variables=variables)
+        runner.action = workspace / step["uses"]
+        runner.start(inputs["state-machine"], **inputs).wait(1200)
         print(runner.told, flush=True)
         return runner
+
+
+def _to_text(value):
+    return str(value).lower() if isinstance(value, bool) else value

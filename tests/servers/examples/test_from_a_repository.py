@@ -12,12 +12,16 @@ from pathlib import Path
 
 import pytest
 
+from quorumshift.adopt import local_action
+from quorumshift.domain.releases import OLDEST_SUPPORTED
 from tests.docs.blocks import ROOT, iter_code_blocks
+from tests.releases.checkout import check_out
 from tests.servers.examples.github import REPOSITORY, GitHub
 from tests.servers.examples.programs import HASHICORP
 from tests.service_lifecycle.terminal import Terminal
 
 PAGE = "docs/blue-green/from-a-repository.md"
+OLDEST_SUPPORTED_COMMIT = "805c5df9"
 WAIT_FOR_A_LEADER = """
 trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT
 for n in 1 2 3; do
@@ -65,6 +69,17 @@ def run_canary(account):
     return canary.states()[-1]
 
 
+def roll_back_with_the_oldest_action(job, folder):
+    """Roll back in the job's checkout, with a copy that is older than the stacks and the file."""
+    release = check_out(OLDEST_SUPPORTED_COMMIT, folder)
+    assert f'version = "{OLDEST_SUPPORTED}"' in (release / "pyproject.toml").read_text()
+    (job.action / local_action.MODULES).write_bytes(local_action.zip_modules(release))
+    machine = job.outputs["execution-arn"].rpartition(":")[0].replace("execution", "stateMachine")
+    job.run_id = "99"
+    inputs = {"config": "quorumshift.toml", "task-definition": "previous"}
+    assert job.start(machine, **inputs).wait(1200) == 0, job.told
+
+
 def main(folder):
     from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
     from tests.service_lifecycle.service import SETTINGS
@@ -86,7 +101,9 @@ def main(folder):
     assert "outcome Deployed" in terminal.run(rehearse)
 
     with EmptyAccount(terminal, command=(str(terminal.project / "node"),)) as account:
-        assert "3 of 3 voters are locked" in terminal.run(f"{install} --yes")
+        output = terminal.run(f"{install} --yes")
+        assert "3 of 3 voters are locked" in output
+        assert push.splitlines()[-1] in output
         terminal.run(push)
         assert github.run_push(account.world).outputs["ending"] == "deployed"
         assert list_voters(account) == [2] * 3
@@ -97,9 +114,13 @@ def main(folder):
         assert list_voters(account) == [1] * 3
 
         terminal.run(deploy_by_hand)
-        assert github.run_dispatch(account.world).outputs["ending"] == "deployed"
+        job = github.run_dispatch(account.world)
+        assert job.outputs["ending"] == "deployed"
         assert list_voters(account) == [2] * 3
         assert "Retry with the fixed client" in terminal.run(history)
+
+        roll_back_with_the_oldest_action(job, folder)
+        assert list_voters(account) == [1] * 3
 
 
 if __name__ == "__main__":
