@@ -49,10 +49,10 @@ class ExampleBench:
         self.control = HttpRaft(PORT, timeout=REQUEST_TIMEOUT)
         self.voters: tuple[str, ...] = tuple(self._block.task(number) for number in range(size))
 
-    def found(self) -> None:
+    def found(self, spares: int = SIZE) -> None:
         """Start the nodes that do not run yet, and wait until all voters have the same log."""
         founders = dict.fromkeys(self.voters, self.voters)
-        self.start(founders | {self.spare(number): () for number in range(SIZE)})
+        self.start(founders | {self.spare(number): () for number in range(spares)})
 
         def voters_agree() -> bool:
             view = self.control.observe(self.voters)
@@ -69,23 +69,26 @@ class ExampleBench:
     def start(self, nodes: Mapping[str, tuple[str, ...]]) -> None:
         """Start the nodes that aren't running, and wait until they respond. ``nodes`` maps each
         address to the founding members, or to ``()`` for a node that joins later."""
-        environment = {
-            "QUORUMSHIFT_PEERS": self.voters[0],
-            **os.environ,
-            "TMPDIR": str(self._directory),  # a killed node can't delete its snapshots
-        }
         for address in nodes.keys() - set(self.running()):
             self._processes[address] = self._spawner.python(
                 "tests.servers.etcd.process",
-                self.program,
-                address,
-                *nodes[address],
-                env=environment,
+                *self.build_command(address, nodes[address]),
+                env=self.build_environment(address),
                 log=self._directory / f"{address}.log",
                 cwd=ROOT,
             )
         for address in nodes:
             self.describe(address)
+
+    def build_command(self, address: str, founders: tuple[str, ...]) -> list[str]:
+        return [self.program, address, *founders]
+
+    def build_environment(self, address: str) -> dict[str, str]:
+        return {
+            "QUORUMSHIFT_PEERS": self.voters[0],
+            **os.environ,
+            "TMPDIR": str(self._directory),  # a killed node can't delete its snapshots
+        }
 
     def spare(self, number: int) -> str:
         return self._block.task(len(self.voters) + number)

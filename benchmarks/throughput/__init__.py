@@ -1,0 +1,1 @@
+"""Compares the throughput and CPU time of the Go and Rust examples with other Raft servers."""
