@@ -55,7 +55,7 @@ COMMAND_GROUPS = {
     },
     "test and build": {
         REHEARSE: "simulate a complete deployment locally, under load",
-        "raft": "check whether your own server can be deployed safely",
+        "raft": "check your own server, or update its Go or Rust package",
         "probe": "test undocumented ECS behaviour in your AWS account",
         "synth": "generate CloudFormation templates or a Terraform module",
         "package": "build the Lambda deployment packages",

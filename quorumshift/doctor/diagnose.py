@@ -26,6 +26,7 @@ from quorumshift.doctor import (
     network,
     notifications,
     raft,
+    raft_package,
     role_quota,
     roles,
     service,
@@ -50,7 +51,7 @@ from quorumshift.domain.releases import VERSION
 SUBJECTS = (
     *(account, keys, vpc, network, clients, service, deployment, roles, role_quota, images),
     build_quota,
-    *(notifications, raft, formation, launcher, hostname, warnings, deletions),
+    *(notifications, raft, formation, launcher, raft_package, hostname, warnings, deletions),
 )
 GROUPS = (
     *("configuration", "account", "network", "service", "voters", "traffic", "deployment", "roles"),

@@ -15,6 +15,7 @@ import pytest
 from quorumshift import bundle
 from quorumshift.adopt.local_action import build_files
 from quorumshift.cli.errors import ExitCode
+from quorumshift.doctor.package_copies import LANGUAGES, find_copies, get_shipped, read_sources
 from tests.infra.own_app import synthesize_beside_own_packages
 from tests.wheels.conftest import ROOT, Installed
 
@@ -107,6 +108,17 @@ def test_config_file_is_found_in_the_current_folder_or_through_the_config_option
     for ran in (here.run("history"), alone.run("history", "--config", str(ETCD))):
         assert "redentials" in ran.stderr, ran.stderr
         assert "Traceback" not in ran.stderr
+
+
+@pytest.mark.seam("wheel")
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_raft_vendor_writes_the_checkouts_package(
+    alone: Installed, tmp_path: Path, language: str
+) -> None:
+    ran = Installed(alone.bin, tmp_path).run("raft", "vendor", "--language", language)
+    assert ran.returncode == 0, ran.stderr
+    (copy,) = find_copies(tmp_path)
+    assert read_sources(copy) == read_sources(get_shipped(language))
 
 
 @pytest.mark.seam("wheel")

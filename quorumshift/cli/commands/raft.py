@@ -1,5 +1,5 @@
 """``quorumshift raft check``: tests whether a cluster's nodes support the calls that quorumshift
-makes during a deployment."""
+makes during a deployment. ``raft_vendor`` has the command's other action."""
 
 import argparse
 import os
@@ -31,8 +31,10 @@ TOKEN_VARIABLE = "QUORUMSHIFT_RAFT_TOKEN"  # an environment variable
 def add_to(command: Any) -> None:
     """Define the command's description and options."""
     command.description = (
-        "Check that a cluster's nodes support the calls that quorumshift makes when it moves Raft "
-        "votes during a deployment. Each check reports OK, FAIL with a suggested fix, or SKIP "
+        "`raft vendor [FOLDER]` writes the Go or Rust package for your own server into your "
+        "project, or updates your copy. It never replaces or deletes a file that you have changed. "
+        "`raft check URL...` checks that a cluster's nodes support the calls that quorumshift "
+        "makes during a deployment. Each check reports OK, FAIL with a suggested fix, or SKIP "
         "with the reason. Run this against a test cluster. It's read-only unless you pass "
         f"--change. If the {TOKEN_VARIABLE} environment variable is set, "
         "its value is sent to the nodes as "
@@ -42,14 +44,18 @@ def add_to(command: Any) -> None:
         "exit codes: 0 no check failed; 1 the command failed; 2 bad usage; 4 a check failed; 130 "
         "interrupted."
     )
-    command.add_argument(
-        "action", choices=("check",), help="the action to run; check is the only one"
-    )
+    command.add_argument("action", choices=("check", "vendor"), help="the action to run")
     command.add_argument(
         "nodes",
-        nargs="+",
-        metavar="URL",
-        help="the URL of each node, such as http://10.0.0.1:8081 or localhost:22379",
+        nargs="*",
+        metavar="URL|FOLDER",
+        help="for check, the URL of each node, such as http://10.0.0.1:8081 or localhost:22379; "
+        "for vendor, your project's folder or your copy's (default: the current folder)",
+    )
+    command.add_argument(
+        "--language",
+        choices=("go", "rust"),
+        help="the package that vendor writes (default: that of your copy, go.mod or Cargo.toml)",
     )
     _add_connection_options(command)
     _add_change_options(command)
@@ -155,7 +161,11 @@ def _add_change_options(command: Any) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Check the cluster, and turn any error into a message and an exit code."""
+    """Run the action, and turn any error into a message and an exit code."""
+    if options.action == "vendor":
+        from quorumshift.cli.commands import raft_vendor
+
+        return run_reporting_errors("raft", options, raft_vendor.run)
     return run_reporting_errors("raft", options, _check_or_explain_missing_library)
 
 
@@ -223,6 +233,8 @@ def _validate_options(options: argparse.Namespace) -> None:
     """Raise ``InvalidRequest`` if an option is out of range, or needs another option or dialect."""
     from quorumshift.config.raft import Raft
 
+    if not options.nodes or options.language:
+        raise InvalidRequest("check needs the URL of each node, and doesn't take --language")
     if options.spare and not options.change:
         raise InvalidRequest(
             "--spare requires --change, because the test adds and removes a cluster member"

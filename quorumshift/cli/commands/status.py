@@ -1,6 +1,7 @@
 """The read-only commands ``status`` and ``verify``."""
 
 import argparse
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode
@@ -11,6 +12,7 @@ from quorumshift.report.wrapping import get_page_width
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.observation import ClusterObservation
     from quorumshift.domain.cluster.state import ClusterState
+    from quorumshift.report.model.status import Status
     from quorumshift.report.read.live_service import LiveService
 
 
@@ -33,9 +35,20 @@ def _status(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.report.read.status import read_status
     from quorumshift.report.render.status import format_status_page
 
-    status = read_status(service.live)
+    status = _warn_of_outdated_package(read_status(service.live), service)
     put(options.output, status, lambda: format_status_page(status, get_page_width()))
     return ExitCode.BROKEN if status.health.error else ExitCode.OK
+
+
+def _warn_of_outdated_package(status: Status, service: Service) -> Status:
+    """Only the CLI knows the repository, and which packages this release ships."""
+    from quorumshift.doctor.package_copies import describe_outdated, find_built_copies
+
+    copies = find_built_copies(service.options.config, service.written) if service.written else ()
+    if (warning := describe_outdated(copies, {})) is None:
+        return status
+    health = replace(status.health, warnings=(*status.health.warnings, warning))
+    return replace(status, health=health)
 
 
 def add_verify(command: Any) -> None:

@@ -58,7 +58,7 @@ REHEARSAL_COMMANDS = {"rehearse"}
 test_rehearse_usage.py."""
 OFFLINE_COMMANDS = {"synth", "package", "raft", "schema", "complete", "manual"}
 """These don't call AWS. See tests/wheels, tests/report/test_json_schemas.py, and in tests/cli
-test_raft_check.py, test_complete.py and test_manual.py."""
+test_raft_check.py, test_raft_vendor.py, test_complete.py and test_manual.py."""
 
 DOCUMENTED_COMMAND_EXIT_CODES = {
     "approve": 4,
