@@ -14,7 +14,7 @@ unexport PYTHONDONTWRITEBYTECODE
 export QUORUMSHIFT_TEST_SERVERS ?= $(CURDIR)/.tools/servers
 export PATH := $(QUORUMSHIFT_TEST_SERVERS)/bin:$(PATH)
 
-.PHONY: rehearse rehearse-rollback playground playground-empty test gate coverage test-seams test-full check audit unit soak etcds hashicorps mutants golden libraries dist proto synth package bench clean
+.PHONY: rehearse rehearse-rollback playground playground-empty test gate coverage test-seams test-full check audit unit soak etcds mutants golden libraries dist proto synth package bench clean
 
 # Run a deployment under load against the simulated AWS.
 rehearse:
@@ -101,11 +101,6 @@ soak:
 etcds:
 	@sh scripts/setup.sh rehearsal infra workflows dev
 	bash scripts/etcds.sh $(or $(ARGS),3.4 3.5 3.6 3.7)
-
-# Test the Go example with hashicorp/raft from these Debian releases (docs/servers/your-own-raft.md).
-hashicorps:
-	@sh scripts/setup.sh rehearsal infra workflows dev
-	bash scripts/hashicorps.sh $(or $(ARGS),trixie sid)
 
 # Regenerate the state machine definitions, tests/testdata/failures.txt and the reference pages.
 # Run this after you change a workflow, a message, an option, a configuration key or a permission.

@@ -14,6 +14,7 @@ import (
 )
 
 func main() {
+	quorumshift.Supervise()
 	service := quorumshift.Service[*store]{New: newStore, Handler: newAPI}
 	if err := quorumshift.Run(service, os.Args[1:]); err != nil {
 		log.Fatal(err)

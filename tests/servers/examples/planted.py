@@ -21,18 +21,20 @@ BUGS = {
     ),
     "followers don't forward": (
         "quorumshift/forward.go",
-        'case leader != n.address && leader != "" && n.forward(w, request, leader):',
+        'case leader != n.address && leader != "" && n.forward(w, r, body, leader):',
         'case leader != n.address && leader != "": w.WriteHeader(503)',
     ),
     "health needs a leader": (
-        "quorumshift/forward.go",
-        "if r.URL.Path == n.app.healthPath {",
-        'if r.URL.Path == n.app.healthPath && n.leaderAddress() != "" {',
+        "quorumshift/ports.go",
+        "withHealth(n.app.healthPaths, n.clientAPI())",
+        "http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {\n"
+        'if n.leaderAddress() == "" { n.serveClient(w, r); return }\n'
+        "withHealth(n.app.healthPaths, n.clientAPI()).ServeHTTP(w, r) })",
     ),
     "restarting alone loses the state": (
-        "quorumshift/recovery.go",
-        "err := m.entries.StoreLog(entry)",
-        "m.machine.replace(new(m.machine.create())); err := m.entries.StoreLog(entry)",
+        "quorumshift/alone.go",
+        "err := n.commit(",
+        "empty, _ := m.machine.create(); m.machine.replace(empty); err := n.commit(",
     ),
     "restore ignores the hash": (
         "quorumshift/recovery.go",
@@ -62,9 +64,9 @@ BUGS = {
         "if err := m.machine.instance.Load().state.Restore(io.NopCloser(&content)); err != nil {\n"
         "return nil, err",
         "quorumshift/recovery.go",
-        "\tn.install(m)\n\treturn m, nil\n}\n\nfunc (m *member) receive",
+        "return m, n.install(m)",
         "m.raft.BootstrapCluster(raft.Configuration{Servers: []raft.Server{voter(m.id)}}).Error()\n"
-        "n.install(m)\nreturn m, nil\n}\n\nfunc (m *member) receive",
+        "return m, n.install(m)",
     ),
     "no snapshots": ("quorumshift/run.go", "GET /raft/snapshot", "GET /raft/later"),
     "no checksums": ("quorumshift/status.go", '`json:"checksum"`', '`json:"-"`'),
@@ -103,9 +105,9 @@ BUGS = {
         "if err := m.load();",
         "if err := m.machine.instance.Load().state.Restore(io.NopCloser(&content));",
         "quorumshift/recovery.go",
-        "n.install(m)\n\treturn m, nil\n}\n\nfunc (m *member) receive",
+        "return m, n.install(m)",
         "m.raft.BootstrapCluster(raft.Configuration{Servers: []raft.Server{voter(m.id)}}).Error()\n"
-        "n.install(m)\n\treturn m, nil\n}\n\nfunc (m *member) receive",
+        "return m, n.install(m)",
     ),
     "no page at the root": ("api.go", '"GET /"', '"GET /kv/"'),
     "version 2 fails as the leader": (

@@ -54,8 +54,6 @@ def build_faulty_openraft():
 
 @functools.cache
 def build_hashicorp():
-    if prebuilt := os.environ.get("QUORUMSHIFT_TEST_HASHICORP"):  # by `make hashicorps`
-        return prebuilt
     program = str(TOOLS / "hashicorp-node")
     run_go("build", "-buildvcs=false", "-o", program)
     return program

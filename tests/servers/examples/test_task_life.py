@@ -20,10 +20,16 @@ def test_bootstrap_starts_one_cluster_of_exactly_the_listed_processes(
     tasks = {address: bench.describe(address)["node"] for address in bench.voters}
     assert bench.bootstrap(first, "token", tasks | {first: "an-earlier-process"}) == 409
     assert bench.bootstrap(first, "token", {second: tasks[first]}) == 409
-    assert bench.describe(first) == {"node": tasks[first], "data": False, "fresh": True}
+    assert (
+        bench.describe(first).items()
+        >= {"node": tasks[first], "data": False, "fresh": True}.items()
+    )
 
     assert bench.bootstrap(first, "token", tasks) == 202
-    assert bench.describe(first) == {"node": tasks[first], "data": True, "fresh": False}
+    assert (
+        bench.describe(first).items()
+        >= {"node": tasks[first], "data": True, "fresh": False}.items()
+    )
     assert bench.bootstrap(second, "token", tasks) == 202
     bench.found()  # the third founder joins without its request
 

@@ -6,25 +6,40 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 )
 
 // serveAsLeader runs the service's handler. It returns false, without having responded, if this node turned
 // out not to be the leader and the request had no effect.
-func (n *node) serveAsLeader(w http.ResponseWriter, r *http.Request) bool {
+func (n *node) serveAsLeader(w http.ResponseWriter, r *http.Request, body *replayableBody) bool {
 	m := n.active()
 	if m == nil || !m.leads() {
 		return false
+	}
+	if err := m.machine.haltError(); err != nil {
+		writeJSON(w, http.StatusServiceUnavailable, problem{Error: err.Error()})
+		return true
 	}
 	current := m.machine.instance.Load()
 	if current == nil { // the member has just been discarded
 		return false
 	}
-	a := &attempt{ResponseWriter: w}
-	current.handler.ServeHTTP(a, r.WithContext(context.WithValue(r.Context(), attemptKey{}, a)))
+	a := &attempt{ResponseWriter: w, body: body}
+	request := r.Clone(context.WithValue(r.Context(), attemptKey{}, a))
+	request.Body, request.Trailer = body.open(), r.Trailer
+	defer request.Body.Close()
+	current.handler.ServeHTTP(a, request)
+	if a.hijacked != nil {
+		a.hijacked.countIn(&n.connections)
+	}
 	if a.beginEffect() {
 		return true
 	}
 	clear(w.Header())
+	if body.isOverBudget() { // the handler would have blamed the client for the failed read
+		refuseAsBusy(w)
+		return true
+	}
 	return false
 }
 
@@ -32,6 +47,9 @@ func (n *node) serveAsLeader(w http.ResponseWriter, r *http.Request) bool {
 // parts of the response. While there are none, it can be abandoned, and then swallows the response.
 type attempt struct {
 	http.ResponseWriter
+	body     *replayableBody
+	hijacked *hijackedConnection
+
 	lock      sync.Mutex
 	effects   int
 	abandoned bool
@@ -51,6 +69,9 @@ func attemptOf(ctx context.Context) *attempt {
 func (a *attempt) beginEffect() bool {
 	a.lock.Lock()
 	defer a.lock.Unlock()
+	if a.effects == 0 && a.body != nil && a.body.isOverBudget() {
+		a.abandoned = true
+	}
 	a.effects++
 	return !a.abandoned
 }
@@ -91,7 +112,39 @@ func (a *attempt) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	if !a.beginEffect() {
 		return nil, nil, ErrNotLeader
 	}
-	return http.NewResponseController(a.ResponseWriter).Hijack()
+	connection, buffer, err := http.NewResponseController(a.ResponseWriter).Hijack()
+	if err != nil {
+		return nil, nil, err
+	}
+	a.hijacked = &hijackedConnection{Conn: connection}
+	return a.hijacked, buffer, nil
+}
+
+// hijackedConnection can outlive its handler, and still counts as a client's connection until it's closed.
+type hijackedConnection struct {
+	net.Conn
+	lock    sync.Mutex
+	closed  bool
+	counter *atomic.Int64
+}
+
+func (c *hijackedConnection) countIn(counter *atomic.Int64) {
+	c.lock.Lock()
+	defer c.lock.Unlock()
+	if !c.closed {
+		c.counter = counter
+		counter.Add(1)
+	}
+}
+
+func (c *hijackedConnection) Close() error {
+	c.lock.Lock()
+	if !c.closed && c.counter != nil {
+		c.counter.Add(-1)
+	}
+	c.closed = true
+	c.lock.Unlock()
+	return c.Conn.Close()
 }
 
 // Unwrap lets http.ResponseController set deadlines.

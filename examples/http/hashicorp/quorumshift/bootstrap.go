@@ -10,13 +10,22 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+type taskDescription struct {
+	Node     string    `json:"node"`
+	Data     bool      `json:"data"`
+	Fresh    bool      `json:"fresh"`
+	Restored checksums `json:"restored,omitempty"`
+	Restarts uint64    `json:"restarts"`
+	Stuck    string    `json:"stuck,omitempty"`
+}
+
+func describeTask(saved *record, hasData bool, c *condition) taskDescription {
+	return taskDescription{saved.Node, hasData, !hasData && !saved.Seen, saved.Restored, c.Restarts, c.Stuck}
+}
+
 func (n *node) serveMember(w http.ResponseWriter, _ *http.Request) error {
-	data := n.hasData()
-	reply := map[string]any{"node": n.process, "data": data, "fresh": !data && !n.seen.Load()}
-	if restored := n.restored.Load(); restored != nil {
-		reply["restored"] = restored
-	}
-	writeJSON(w, http.StatusOK, reply)
+	hasData := n.hasData()
+	writeJSON(w, http.StatusOK, describeTask(n.saved(), hasData, n.condition()))
 	return nil
 }
 
@@ -43,13 +52,15 @@ func (n *node) serveBootstrap(w http.ResponseWriter, r *http.Request) error {
 }
 
 // foundLocally forms a cluster from the command line. The founders have to work out each other's IDs, so
-// the suffix is fixed. That's only safe for a test, because a founder that restarts gets the same ID.
+// the suffix is fixed. That's only safe for a test, because a founder that is started again gets the same ID.
 func (n *node) foundLocally() error {
 	var ids []string
 	for _, address := range n.founders {
 		ids = append(ids, memberID(address, "0"))
 	}
-	n.id.Store(memberID(n.address, "0"))
+	if err := n.commit(func(r *record) { r.ID = memberID(n.address, "0") }); err != nil {
+		return err
+	}
 	return n.found("local", ids)
 }
 

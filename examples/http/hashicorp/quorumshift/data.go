@@ -1,11 +1,14 @@
 package quorumshift
 
 import (
+	"bufio"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strconv"
 	"time"
 	"unicode/utf8"
@@ -20,23 +23,20 @@ type hold struct {
 	Paused bool   `json:"paused"`
 }
 
-// serveSnapshot takes the same kind of snapshot that a joining node gets, and sends it from its file, so a
-// slow download delays nothing else. It leaves out the file's first line, which belongs to this cluster.
+// serveSnapshot sends a new snapshot from its file, so a slow download delays nothing else. It leaves out the
+// file's first line, which belongs to this cluster.
 func (n *node) serveSnapshot(w http.ResponseWriter, _ *http.Request) error {
 	m := n.member.Load()
-	if m == nil {
+	if m == nil && n.dormant.Load() != nil {
+		return errDormant
+	} else if m == nil {
 		return errors.New("this node has no data")
 	}
-	future := m.raft.Snapshot()
-	if err := future.Error(); err != nil {
+	file, err := m.openNewSnapshot()
+	if err != nil {
 		return fmt.Errorf("cannot take a snapshot: %w", err)
 	}
-	meta, file, err := future.Open()
-	if err != nil {
-		return fmt.Errorf("cannot open the snapshot: %w", err)
-	}
 	defer file.Close()
-	m.dropFirstEntry(meta.Index)
 	at, content, err := readPreamble(file)
 	if err != nil {
 		return fmt.Errorf("cannot read the snapshot: %w", err)
@@ -52,6 +52,48 @@ func (n *node) serveSnapshot(w http.ResponseWriter, _ *http.Request) error {
 	}
 	_, _ = w.Write(hash.Sum(nil))
 	return nil
+}
+
+// openNewSnapshot takes the same kind of snapshot that a joining node gets, if the library can. It can't
+// during a halt, or after a restart without a quorum.
+func (m *member) openNewSnapshot() (io.ReadCloser, error) {
+	future := m.raft.Snapshot()
+	if err := future.Error(); errors.Is(err, raft.ErrNothingNewToSnapshot) {
+		return m.saveState()
+	} else if err != nil {
+		return nil, err
+	}
+	meta, file, err := future.Open()
+	if err == nil {
+		m.dropFirstEntry(meta.Index)
+	}
+	return file, err
+}
+
+// saveState writes a snapshot to a file that has no name.
+func (s *storage) saveState() (io.ReadCloser, error) {
+	s.machine.working.Lock()
+	snapshot, err := s.machine.capture()
+	s.machine.working.Unlock()
+	if err != nil {
+		return nil, err
+	}
+	defer snapshot.Release()
+	file, err := os.CreateTemp(filepath.Dir(s.folder), "backup-")
+	if err != nil {
+		return nil, err
+	}
+	_ = os.Remove(file.Name())
+	sink := &plainSink{Writer: bufio.NewWriter(file)}
+	err = errors.Join(writePreamble(sink, snapshot.preamble), snapshot.persistState(sink), sink.Close())
+	if err == nil {
+		_, err = file.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		file.Close()
+		return nil, err
+	}
+	return file, nil
 }
 
 func (n *node) serveChecksum(w http.ResponseWriter, _ *http.Request) error {
@@ -83,6 +125,8 @@ func (n *node) serveHold(w http.ResponseWriter, r *http.Request) error {
 	defer n.lifecycle.Unlock()
 	m := n.current()
 	switch {
+	case m == nil && n.saved().hasData():
+		return errDormant
 	case m == nil:
 		return conflict("this node is not a member")
 	case m.log.paused.Load() && !wanted.Paused:
@@ -91,6 +135,9 @@ func (n *node) serveHold(w http.ResponseWriter, r *http.Request) error {
 		if err := m.pause(); err != nil {
 			return err
 		}
+	}
+	if err := n.commit(func(r *record) { r.Member.Hold = &wanted }); err != nil {
+		return err
 	}
 	m.hold.Store(&wanted)
 	w.WriteHeader(http.StatusNoContent)

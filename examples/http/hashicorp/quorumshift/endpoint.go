@@ -28,6 +28,12 @@ type problem struct {
 	Error           string `json:"error"`
 	Stage           string `json:"stage,omitempty"`
 	RefusedSnapshot bool   `json:"refusedSnapshot,omitzero"`
+
+	// The rest is only for /raft/status.
+	*condition
+	ID        string  `json:"id,omitempty"`
+	LastIndex *uint64 `json:"lastIndex,omitempty"`
+	LastTerm  *uint64 `json:"lastTerm,omitempty"`
 }
 
 // endpoint is a handler that returns an error instead of writing it.

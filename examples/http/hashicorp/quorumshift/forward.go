@@ -3,9 +3,12 @@ package quorumshift
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httputil"
+	"strings"
+	"sync"
 	"time"
 )
 
@@ -21,24 +24,18 @@ const (
 
 // serveClient has the leader serve a request, whichever node the load balancer chose.
 func (n *node) serveClient(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Path == n.app.healthPath {
-		// This passes even without a quorum. Otherwise, ECS would stop the tasks that still have the data.
-		writeJSON(w, http.StatusOK, map[string]string{"status": "ok"})
-		return
-	}
-	body, err := newReplayableBody(r)
+	body, err := newReplayableBody(w, r, n.limits)
+	defer body.release()
 	if err != nil {
 		writeJSON(w, http.StatusBadRequest, problem{Error: "cannot read the request's body: " + err.Error()})
 		return
 	}
 	deadline := time.Now().Add(leaderWait)
 	for body.canReplay() && time.Now().Before(deadline) && r.Context().Err() == nil {
-		request := r.Clone(r.Context())
-		request.Body = body.open()
 		switch leader := n.leaderAddress(); {
-		case leader == n.address && n.serveAsLeader(w, request):
+		case leader == n.address && n.serveAsLeader(w, r, body):
 			return
-		case leader != n.address && leader != "" && n.forward(w, request, leader):
+		case leader != n.address && leader != "" && n.forward(w, r, body, leader):
 			return
 		}
 		n.search.hurry()
@@ -50,10 +47,16 @@ func (n *node) serveClient(w http.ResponseWriter, r *http.Request) {
 
 // forward sends the request to the leader's peer port. It returns false, without having responded, if it's
 // safe to send the request again.
-func (n *node) forward(w http.ResponseWriter, r *http.Request, leader string) bool {
+func (n *node) forward(w http.ResponseWriter, r *http.Request, body *replayableBody, leader string) bool {
+	// Reserve here before the leader does, or two requests could each wait for the other's share.
+	if body.reserve() != nil {
+		refuseAsBusy(w)
+		return true
+	}
 	responded := true
 	proxy := httputil.ReverseProxy{
-		Transport: peerTransport,
+		Transport:  peerTransport,
+		BufferPool: &copyBuffers,
 		Rewrite: func(request *httputil.ProxyRequest) {
 			// The handler sees the request as the load balancer sent it.
 			request.Out.URL.Scheme, request.Out.URL.Host = "http", net.JoinHostPort(leader, n.peerPort)
@@ -64,6 +67,10 @@ func (n *node) forward(w http.ResponseWriter, r *http.Request, leader string) bo
 				}
 			}
 			request.Out.Header.Set(forwardedHeader, n.address)
+			if request.Out.Body == nil && !isGRPC(r) {
+				// net/http repeats a request without a body if it looks idempotent, but even a GET may write.
+				request.Out.Body, request.Out.TransferEncoding = io.NopCloser(strings.NewReader("")), []string{"identity"}
+			}
 		},
 		ModifyResponse: func(response *http.Response) error {
 			if response.Header.Get(notLeaderHeader) != "" {
@@ -74,19 +81,44 @@ func (n *node) forward(w http.ResponseWriter, r *http.Request, leader string) bo
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
 			failure, isNetworkError := errors.AsType[*net.OpError](err)
 			notSent := isNetworkError && failure.Op == "dial"
-			if notSent || errors.Is(err, ErrNotLeader) || r.Method == http.MethodGet || r.Method == http.MethodHead {
+			if notSent || errors.Is(err, ErrNotLeader) {
 				responded = false
+				return
+			}
+			if body.isOverBudget() {
+				refuseAsBusy(w)
 				return
 			}
 			writeJSON(w, http.StatusBadGateway, problem{Error: "the leader did not respond. The request may have taken effect"})
 		},
 	}
+	if isGRPC(r) {
+		proxy.Transport = grpcTransport
+	}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	go n.cancelIfHung(ctx, cancel, leader)
-	proxy.ServeHTTP(w, r.WithContext(ctx))
+	request := r.WithContext(ctx)
+	request.Body = body.open()
+	defer request.Body.Close()
+	proxy.ServeHTTP(w, request)
 	return responded
 }
+
+func refuseAsBusy(w http.ResponseWriter) {
+	w.Header().Set("Retry-After", "1")
+	writeJSON(w, http.StatusServiceUnavailable, problem{Error: errBusy.Error()})
+}
+
+// bufferPool spares each forwarded response a new buffer.
+type bufferPool struct{ pool sync.Pool }
+
+type copyBuffer [32 << 10]byte
+
+var copyBuffers = bufferPool{sync.Pool{New: func() any { return new(copyBuffer) }}}
+
+func (p *bufferPool) Get() []byte       { return p.pool.Get().(*copyBuffer)[:] }
+func (p *bufferPool) Put(buffer []byte) { p.pool.Put((*copyBuffer)(buffer)) }
 
 // cancelIfHung ends a forwarded request once its leader has been replaced and has stopped responding. A
 // fixed timeout would also end slow requests and WebSockets on a healthy leader.
@@ -110,11 +142,13 @@ func (n *node) cancelIfHung(request context.Context, cancel context.CancelFunc, 
 // serveForwarded never forwards a request again. The first node does the waiting, so there are no loops.
 func (n *node) serveForwarded(w http.ResponseWriter, r *http.Request) {
 	r.Header.Del(forwardedHeader)
-	// Receive the body first. If we refused with unread data, a TCP reset could overtake the refusal.
-	body, err := newReplayableBody(r)
-	request := r.Clone(r.Context())
-	request.Body = body.open()
-	if err != nil || !n.serveAsLeader(w, request) {
+	body, err := newReplayableBody(w, r, n.limits)
+	defer body.release()
+	if err != nil || !n.serveAsLeader(w, r, body) {
+		// If we refused with unread data, a TCP reset could overtake the refusal.
+		if err == nil && r.ProtoMajor == 1 && r.ContentLength > 0 && r.ContentLength <= maxReplayBytes {
+			_, _ = io.Copy(io.Discard, body.open())
+		}
 		w.Header().Set(notLeaderHeader, "true")
 		w.WriteHeader(http.StatusMisdirectedRequest)
 	}

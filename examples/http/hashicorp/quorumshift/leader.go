@@ -4,17 +4,13 @@ import (
 	"context"
 	"net"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
 const (
 	searchInterval      = 500 * time.Millisecond
 	maxPeersFromDNS     = 8
-	maxRememberedPeers  = 16
 	pauseBetweenLookups = 25 * time.Millisecond
 )
 
@@ -22,24 +18,6 @@ const (
 type leaderSearch struct {
 	found  atomic.Pointer[report]
 	wanted chan struct{} // signals that a request is waiting
-
-	lock  sync.Mutex
-	peers []string // the addresses of recent members, oldest first
-}
-
-func (s *leaderSearch) remember(servers []raft.Server) {
-	s.lock.Lock()
-	defer s.lock.Unlock()
-	addresses := addressesOf(servers)
-	s.peers = slices.DeleteFunc(s.peers, func(address string) bool { return slices.Contains(addresses, address) })
-	s.peers = append(s.peers, addresses...)
-	s.peers = s.peers[max(0, len(s.peers)-maxRememberedPeers):]
-}
-
-func (s *leaderSearch) remembered() []string {
-	s.lock.Lock()
-	defer s.lock.Unlock()
-	return slices.Clone(s.peers)
 }
 
 func (s *leaderSearch) hurry() {
@@ -73,8 +51,10 @@ func (n *node) watchLeader() {
 		}
 		n.search.found.Store(leader)
 		if leader != nil {
-			n.seen.Store(true)
-			n.search.remember(leader.Applied.Members.Servers)
+			n.note(func(r *record) {
+				r.Seen = true
+				r.addPeers(leader.Applied.Members.Servers)
+			})
 			n.learnFrom(*leader)
 		}
 		time.Sleep(pauseBetweenLookups)
@@ -89,14 +69,11 @@ func (n *node) watchLeader() {
 // left, as after a restore, and only if the choice is unambiguous. A write that reached the wrong cluster
 // would be lost.
 func (n *node) findLeader() *report {
-	var ownCluster string
-	if m := n.member.Load(); m != nil {
-		ownCluster = m.history.Cluster
-	}
+	ownCluster := n.saved().Member.History.Cluster
 	ownIsActive := n.active() != nil
 	if last := n.search.found.Load(); last != nil && (ownCluster == "" || last.History.Cluster == ownCluster) {
 		peer, _ := n.ask(addressOf(last.ID), "/report", nil, peerTimeout)
-		if peer.leads() && peer.History == last.History {
+		if peer.leads() && peer.History == last.History && !n.saved().isReplaced(peer.History) {
 			return &peer
 		}
 	}
@@ -116,6 +93,7 @@ func (n *node) findLeader() *report {
 			isOwn := peer.History.Cluster == ownCluster
 			ownIsActive = ownIsActive || isOwn && peer.Active
 			switch {
+			case n.saved().isReplaced(peer.History): // an older release doesn't stop when it's told
 			case peer.leads() && isOwn:
 				return &peer
 			case peer.leads():
@@ -135,16 +113,21 @@ func (n *node) findLeader() *report {
 }
 
 func (n *node) listPeers() []string {
-	addresses := n.search.remembered()
+	addresses := slices.Concat(n.saved().Peers, n.lookUpPeers())
 	if m := n.member.Load(); m != nil {
 		servers, _ := m.servers()
 		addresses = append(addresses, addressesOf(servers)...)
 	}
-	if n.peersName != "" {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		listed, _ := net.DefaultResolver.LookupHost(ctx, n.peersName) // fails until a task is healthy
-		addresses = append(addresses, listed[:min(len(listed), maxPeersFromDNS)]...)
+	slices.Sort(addresses)
+	return slices.Compact(addresses)
+}
+
+func (n *node) lookUpPeers() []string {
+	if n.peersName == "" {
+		return nil
 	}
-	return addresses
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	listed, _ := net.DefaultResolver.LookupHost(ctx, n.peersName) // fails until a task is healthy
+	return listed[:min(len(listed), maxPeersFromDNS)]
 }

@@ -50,25 +50,36 @@ type member struct {
 	// changing lets one membership change run at a time, so that none acts on an outdated list.
 	changing sync.Mutex
 
-	// The indexes of the latest committed lists that are known to have and to lack this member. Comparing
-	// them gives the right answer in whichever order the news arrives.
-	standing               sync.Mutex
-	includedAt, excludedAt uint64
+	restored   *checksums // set if /restore created the member
+	passedOver passedOver // only for leaveToUnhalted
+
+	standingLock sync.Mutex
+	standing     standing
+	record       func(change func(*memberRecord)) // does nothing once the node has another member
 }
 
+// standing has the indexes of the latest committed lists that are known to have and to lack a member.
+// Comparing them gives the right answer in whichever order the news arrives.
+type standing struct{ IncludedAt, ExcludedAt uint64 }
+
+func (s standing) isRemoved() bool { return s.ExcludedAt > s.IncludedAt }
+
+// newMember returns a member that isn't running or connected.
 func newMember(n *node, id string, h history, data *storage) *member {
-	m := &member{storage: data, id: id, history: h, config: raft.DefaultConfig()}
-	m.config.LogLevel = "ERROR"
-	if n.app.configure != nil {
-		n.app.configure(m.config)
-	}
-	m.config.LocalID = raft.ServerID(id)
-	m.config.ShutdownOnRemove = false
-	m.config.NoSnapshotRestoreOnStart = false
+	m := &member{storage: data, id: id, history: h, config: newConfig(id, n.app.configure)}
 	m.stream = newStream(id, h, n.peerPort)
-	m.transport = newTransport(m.stream)
+	m.stream.onRefusal = func(address string) { _, _ = n.ask(address, "/report", nil, peerTimeout) }
+	m.transport = newTransport(m.stream, data.entries, m.config.Logger)
+	m.record = func(change func(*memberRecord)) {
+		n.note(func(r *record) {
+			if r.ID == id && r.Member.History == h {
+				change(&r.Member)
+			}
+		})
+	}
 	m.machine.onMembers = func(list memberList) {
-		n.search.remember(list.Servers)
+		n.note(func(r *record) { r.addPeers(list.Servers) })
+		m.record(func(r *memberRecord) { r.Servers = list.Servers })
 		// A new member replays lists from before its admission, which don't mean that it was removed.
 		if findServer(list.Servers, id) != nil || m.wasIncluded() {
 			m.learn(list)
@@ -77,13 +88,19 @@ func newMember(n *node, id string, h history, data *storage) *member {
 			n.acceptsDataLoss.Store(false)
 		}
 	}
+	m.machine.onProgress = func() { n.vitals.streak.Store(0) }
 	m.machine.onSnapshot = m.limitLog
 	m.machine.onRefusal = m.deleteUnloadedSnapshots
+	m.machine.onDamage = func() { n.requestExit(wantsRestart) }
 	m.machine.acceptsDataLoss = n.acceptsDataLoss.Load
+	m.machine.canKeepState = n.limits.canKeepState
+	m.machine.rebuild = m.rebuild
 	return m
 }
 
+// start runs the library. The state must be loaded.
 func (m *member) start() (err error) {
+	m.machine.snapshotBytes.Store(m.newestSnapshot().Size)
 	m.raft, err = raft.NewRaft(m.config, m.machine, m.entries, m.entries, ownSnapshots{m.snapshots, m}, m.transport)
 	if err == nil {
 		m.log.member.Store(m)
@@ -91,13 +108,18 @@ func (m *member) start() (err error) {
 	return err
 }
 
+// disconnect cuts the member off from its peers for good.
+func (m *member) disconnect() { _ = m.transport.(raft.WithClose).Close() }
+
 // stop ends the library's run, and keeps the data.
 func (m *member) stop() {
-	_ = m.transport.(raft.WithClose).Close() // first, because Shutdown waits for calls to unreachable peers
+	m.disconnect() // first, because Shutdown waits for calls to unreachable peers
 	if m.raft != nil {
 		_ = m.raft.Shutdown().Error()
 	}
 }
+
+func (m *member) takesPart() bool { return !m.log.paused.Load() && m.stream.isConnected() }
 
 // limitLog converts retainedLogBytes into the library's setting, which counts entries.
 func (m *member) limitLog() {
@@ -110,41 +132,37 @@ func (m *member) limitLog() {
 
 // learn takes note of a committed member list, from this member's log or from its leader.
 func (m *member) learn(list memberList) {
-	m.standing.Lock()
-	defer m.standing.Unlock()
+	m.standingLock.Lock()
+	defer m.standingLock.Unlock()
 	if findServer(list.Servers, m.id) != nil {
-		m.includedAt = max(m.includedAt, list.Index)
+		m.standing.IncludedAt = max(m.standing.IncludedAt, list.Index)
 	} else {
-		m.excludedAt = max(m.excludedAt, list.Index)
+		m.standing.ExcludedAt = max(m.standing.ExcludedAt, list.Index)
 	}
+	m.record(func(r *memberRecord) { r.Standing = m.standing })
 }
 
-func (m *member) wasIncluded() bool {
-	m.standing.Lock()
-	defer m.standing.Unlock()
-	return m.includedAt > 0
+func (m *member) currentStanding() standing {
+	m.standingLock.Lock()
+	defer m.standingLock.Unlock()
+	return m.standing
 }
 
-func (m *member) isRemoved() bool {
-	m.standing.Lock()
-	defer m.standing.Unlock()
-	return m.excludedAt > m.includedAt
-}
+func (m *member) wasIncluded() bool { return m.currentStanding().IncludedAt > 0 }
+
+func (m *member) isRemoved() bool { return m.currentStanding().isRemoved() }
 
 func (m *member) leads() bool { return m.leader() == m.id }
 
 // leader returns the ID of the leader that this member follows, or "".
 func (m *member) leader() string {
-	if m.log.paused.Load() {
+	if !m.takesPart() {
 		return ""
 	}
 	return string(m.raft.Leader())
 }
 
-func (m *member) term() uint64 {
-	term, _ := strconv.ParseUint(m.raft.Stats()["term"], 10, 64)
-	return term
-}
+func (m *member) term() uint64 { return m.raft.CurrentTerm() }
 
 // lastEntry returns the index and the term at which the log ends, which may be in a snapshot.
 func (m *member) lastEntry() (index, term uint64) {
@@ -174,6 +192,6 @@ func (m *member) applied() position {
 		if at.Index >= m.raft.AppliedIndex() || m.entries.GetLog(at.Index+1, &next) != nil || next.Type != raft.LogNoop {
 			return at
 		}
-		m.machine.advance(next.Index, nil)
+		m.machine.passEmptyEntry(next.Index)
 	}
 }

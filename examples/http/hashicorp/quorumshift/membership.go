@@ -81,7 +81,7 @@ func (n *node) admit(m *member, t target) error {
 			return conflict("%s had that address. Remove it first", servers[i].ID)
 		}
 		if t.AcceptDataLoss && servers[i].Suffrage != raft.Voter { // the first request may have lacked it
-			if _, err := n.ask(t.Address, "/join", invitation{m.history, true}, peerTimeout); err != nil {
+			if _, err := n.ask(t.Address, "/join", invitation{m.history, true, n.saved().Replaced}, peerTimeout); err != nil {
 				return err
 			}
 		}
@@ -91,7 +91,7 @@ func (n *node) admit(m *member, t target) error {
 	if err := m.log.barrier(); err != nil {
 		return err
 	}
-	peer, err := n.ask(t.Address, "/join", invitation{m.history, t.AcceptDataLoss}, 2*quorumTimeout)
+	peer, err := n.ask(t.Address, "/join", invitation{m.history, t.AcceptDataLoss, n.saved().Replaced}, 2*quorumTimeout)
 	if err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func (n *node) hasQuorumWithout(m *member, id raft.ServerID) bool {
 	others := slices.DeleteFunc(slices.Clone(servers), func(s raft.Server) bool { return s.ID == id })
 	var responding []string
 	for peer := range n.survey(addressesOf(others), peerTimeout) {
-		if peer.History == m.history {
+		if peer.Active && peer.History == m.history {
 			if responding = append(responding, peer.ID); isQuorum(others, responding) {
 				return true
 			}
@@ -177,8 +177,8 @@ func (n *node) transfer(m *member, t target) error {
 	return m.stepDown(func() raft.Future { return m.raft.LeadershipTransferToServer(server.ID, server.Address) })
 }
 
-// stepDown runs a leadership transfer, and holds writes back until this member has stopped leading. Version
-// 1.5 of the library completes the future earlier, and would accept writes that it can't commit any more.
+// stepDown runs a leadership transfer, and holds writes back until this member has stopped leading. It
+// would otherwise accept writes that it can't commit any more.
 func (m *member) stepDown(transfer func() raft.Future) error {
 	return m.log.whileIdle(func() error {
 		err := transfer().Error()

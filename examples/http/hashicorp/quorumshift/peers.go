@@ -9,6 +9,7 @@ import (
 	"iter"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -21,36 +22,67 @@ const (
 	quorumTimeout = 3 * time.Second
 )
 
-// peerTransport ignores proxy variables, and passes forwarded responses on as they are.
-var peerTransport = &http.Transport{
-	DialContext:         (&net.Dialer{Timeout: time.Second}).DialContext,
-	MaxIdleConnsPerHost: 256,
-	IdleConnTimeout:     time.Minute,
-	DisableCompression:  true,
+var (
+	peerTransport = newPeerTransport((*http.Protocols).SetHTTP1)
+	grpcTransport = newPeerTransport((*http.Protocols).SetUnencryptedHTTP2)
+
+	errReplaced = conflict("a member of that cluster has been restarted alone")
+)
+
+// newPeerTransport ignores proxy variables, and passes forwarded responses on as they are.
+func newPeerTransport(enable func(*http.Protocols, bool)) *http.Transport {
+	protocols := new(http.Protocols)
+	enable(protocols, true)
+	return &http.Transport{
+		Protocols:           protocols,
+		DialContext:         (&net.Dialer{Timeout: time.Second}).DialContext,
+		MaxIdleConnsPerHost: 256,
+		IdleConnTimeout:     time.Minute,
+		DisableCompression:  true,
+		HTTP2:               &http.HTTP2Config{SendPingTimeout: 15 * time.Second},
+	}
 }
 
-// report is what a node tells its peers. Only ID is set if it has no member. Releases exchange it during a
-// deployment, so fields can be added but not changed.
+// report is what a node tells its peers. Releases exchange it during a deployment, so
+// fields can be added but not changed.
 type report struct {
 	ID        string   `json:"id"`
 	History   history  `json:"history"`
-	Active    bool     `json:"active"` // a member that is neither removed nor paused
+	Active    bool     `json:"active"` // a member that is connected, and neither removed nor paused
 	Term      uint64   `json:"term"`
 	Leader    string   `json:"leader"`
 	Applied   position `json:"applied"`
 	Committed bool     `json:"committed"` // whether Applied has the latest member list
+
+	LastIndex  uint64    `json:"lastIndex,omitzero"`
+	LastTerm   uint64    `json:"lastTerm,omitzero"`
+	Halted     uint64    `json:"halted,omitzero"`
+	Paused     bool      `json:"paused,omitzero"`
+	Stuck      bool      `json:"stuck,omitzero"`
+	Recovering bool      `json:"recovering,omitzero"` // retired, or receiving a snapshot to restore
+	Replaces   []history `json:"replaces,omitempty"`
+}
+
+func (r report) hasApplied(index uint64) bool {
+	return r.Applied.Index >= index && (r.Halted == 0 || r.Halted > index)
 }
 
 func (r report) leads() bool { return r.Active && r.Leader == r.ID }
 
 func (n *node) report() report {
-	m := n.member.Load()
-	if m == nil {
-		return report{ID: n.currentID()}
+	saved := n.saved()
+	r := report{ID: saved.ID, History: saved.Member.History, Replaces: saved.Replaced, Stuck: n.condition().Stuck != ""}
+	r.Recovering = n.restoring.Load() || saved.Retired != ""
+	r.Paused = saved.Member.Hold != nil && saved.Member.Hold.Paused
+	if m := n.member.Load(); m != nil {
+		r.ID, r.History, r.Active, r.Term, r.Leader = m.id, m.history, n.active() == m, m.term(), m.leader()
+		_, r.Committed = m.servers()
+		r.Applied = m.applied()
+		r.Halted = m.machine.haltedAt() // after the position, so that a halting entry never looks applied
+		r.LastIndex, r.LastTerm = m.lastEntry()
+	} else if data := n.dormant.Load(); data != nil {
+		r.Applied.Index, r.Halted = data.machine.progress.applied.Load(), data.machine.haltedAt()
 	}
-	r := report{ID: m.id, History: m.history, Active: n.active() == m, Term: m.term(), Leader: m.leader()}
-	_, r.Committed = m.servers()
-	r.Applied = m.applied()
 	return r
 }
 
@@ -62,10 +94,11 @@ func (n *node) peerAPI() http.Handler {
 	mux.HandleFunc("GET /report", func(w http.ResponseWriter, _ *http.Request) {
 		writeJSON(w, http.StatusOK, n.report())
 	})
+	forwarded := n.counted(http.HandlerFunc(n.serveForwarded))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// Forwarding always sets this header, so no path lets a client reach the endpoints above.
 		if r.Header.Get(forwardedHeader) != "" {
-			n.serveForwarded(w, r)
+			forwarded.ServeHTTP(w, r)
 		} else {
 			mux.ServeHTTP(w, r)
 		}
@@ -75,7 +108,8 @@ func (n *node) peerAPI() http.Handler {
 // invitation is what a leader tells a node before admitting it.
 type invitation struct {
 	history
-	AcceptDataLoss bool `json:"acceptDataLoss,omitzero"`
+	AcceptDataLoss bool      `json:"acceptDataLoss,omitzero"`
+	Replaces       []history `json:"replaces,omitempty"`
 }
 
 // serveJoin prepares this node for a leader that is about to admit it, and returns the ID to admit.
@@ -89,15 +123,29 @@ func (n *node) serveJoin(w http.ResponseWriter, r *http.Request) error {
 	if n.restoring.Load() {
 		return errRestoring
 	}
-	if m := n.member.Load(); m != nil && m.history != leader.history {
-		if n.hasLiveCluster() {
-			return conflict("%s is a member of another cluster that has a quorum. Remove it there first", m.id)
+	n.learnReplaced(leader.Replaces)
+	switch saved := n.saved(); {
+	case saved.isReplaced(leader.history):
+		return errReplaced
+	case saved.Member.Folder == "":
+	case saved.Member.History == leader.history:
+		if n.dormant.Load() != nil {
+			return errDormant
 		}
-		n.discard("it is being admitted to another cluster, or to one that was restarted alone")
+	case saved.hasData() && n.dormant.Load() != nil && !saved.isReplaced(saved.Member.History):
+		return fmt.Errorf("%w. It may have the newest writes of another cluster", errDormant)
+	case n.hasLiveCluster():
+		return conflict("%s is a member of another cluster that has a quorum. Remove it there first", saved.ID)
+	default:
+		if err := n.discard("it is being admitted to another cluster, or to one that was restarted alone"); err != nil {
+			return err
+		}
 	}
+	n.note(func(r *record) { r.addReplaced(leader.Replaces...) })
 	n.acceptsDataLoss.Store(leader.AcceptDataLoss)
 	if m := n.member.Load(); m != nil {
 		m.machine.refused.Store(nil)
+		m.stream.connect() // the leader has just confirmed its quorum
 	}
 	writeJSON(w, http.StatusOK, n.report())
 	return nil
@@ -110,6 +158,7 @@ func (n *node) serveMembers(w http.ResponseWriter, r *http.Request) error {
 	if err := readJSON(r, &leader); err != nil {
 		return err
 	}
+	n.learnReplaced(leader.Replaces)
 	n.learnFrom(leader)
 	writeJSON(w, http.StatusOK, n.report())
 	return nil
@@ -124,17 +173,22 @@ func (n *node) learnFrom(peer report) {
 // hasLiveCluster reports whether this node belongs to a cluster that has a leader or can elect one. It asks
 // the other members, because a healthy cluster also lacks a leader during an election.
 func (n *node) hasLiveCluster() bool {
-	m := n.active()
-	if m == nil {
+	saved := n.saved()
+	own := saved.Member
+	if !saved.hasData() || own.Hold != nil && own.Hold.Paused || saved.isReplaced(own.History) {
 		return false
 	}
-	servers, _ := m.servers()
-	if leader := m.leader(); leader != "" && findServer(servers, leader) == nil {
-		servers = append([]raft.Server{{Suffrage: raft.Nonvoter, ID: raft.ServerID(leader)}}, servers...)
+	servers := own.Servers
+	if m := n.member.Load(); m != nil {
+		servers, _ = m.servers()
+	}
+	addresses := addressesOf(servers)
+	if leader := n.leaderAddress(); leader != "" && !slices.Contains(addresses, leader) {
+		addresses = append(addresses, leader)
 	}
 	var responding []string
-	for peer := range n.survey(addressesOf(servers), quorumTimeout) {
-		if peer.Active && peer.History == m.history {
+	for peer := range n.survey(addresses, quorumTimeout) {
+		if peer.Active && peer.History == own.History {
 			responding = append(responding, peer.ID)
 			if peer.leads() || isQuorum(servers, responding) {
 				return true
@@ -212,6 +266,7 @@ func (n *node) ask(address, path string, body any, timeout time.Duration) (repor
 	if err := json.UnmarshalRead(response.Body, &peer); err != nil {
 		return report{}, fmt.Errorf("cannot read the report of %s: %w", address, err)
 	}
+	n.learnReplaced(peer.Replaces)
 	return peer, nil
 }
 

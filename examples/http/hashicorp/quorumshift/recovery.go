@@ -22,61 +22,6 @@ const (
 
 var errRestoring = errors.New("this node is restoring a snapshot")
 
-func (n *node) serveRestartAlone(w http.ResponseWriter, r *http.Request) error {
-	var request struct {
-		RaftID string `json:"raftId"`
-	}
-	if err := readJSON(r, &request); err != nil {
-		return err
-	}
-	m, err := n.restartAlone(request.RaftID)
-	if err != nil {
-		return err
-	}
-	m.awaitLeadership()
-	writeJSON(w, http.StatusAccepted, struct{}{})
-	return nil
-}
-
-// restartAlone appends a member list with only this member, which then elects itself and commits its whole
-// log. raft.RecoverCluster would rebuild the state from a snapshot, so a bug in the service's snapshot code
-// could destroy the last copy of the data.
-func (n *node) restartAlone(id string) (*member, error) {
-	n.lifecycle.Lock()
-	defer n.lifecycle.Unlock()
-	old := n.current()
-	switch {
-	case old == nil:
-		return nil, conflict("this node is not a member")
-	case old.id != id:
-		return nil, conflict("this member is %s, not %s", old.id, id)
-	case old.raft.LastIndex() == 0:
-		return nil, conflict("this member hasn't received any data")
-	case n.hasLiveCluster():
-		return nil, conflict("the cluster still has a quorum")
-	}
-	slog.Warn("restarting as the only member", "member", id)
-	old.stop()
-	last := old.raft.LastIndex()
-	if snapshots, err := old.snapshots.List(); err == nil && len(snapshots) > 0 {
-		last = max(last, snapshots[0].Index) // the shutdown may have interrupted its installation
-	}
-	alone := raft.Configuration{Servers: []raft.Server{voter(id)}}
-	entry := &raft.Log{Index: last + 1, Term: old.term(), Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(alone)}
-	m := newMember(n, id, history{old.history.Cluster, uuid.New().String()}, old.storage)
-	err := m.entries.StoreLog(entry)
-	if err == nil {
-		err = m.start()
-	}
-	if err != nil {
-		m.stop()
-		return nil, fmt.Errorf("cannot restart the member, but its data is unchanged: %w", err)
-	}
-	m.log.paused.Store(false)
-	n.install(m)
-	return m, nil
-}
-
 func (n *node) serveRestore(w http.ResponseWriter, r *http.Request) error {
 	n.lifecycle.Lock()
 	refused := n.hasData()
@@ -100,11 +45,11 @@ func (n *node) serveRestore(w http.ResponseWriter, r *http.Request) error {
 
 // restore stores the upload as the first snapshot of a new cluster, and starts that cluster.
 func (n *node) restore(upload io.Reader) (_ *member, err error) {
-	data, err := newStorage(n.folder, n.app)
+	data, err := n.newStorage()
 	if err != nil {
 		return nil, err
 	}
-	m := newMember(n, memberID(n.address, uuid.New().String()), history{Cluster: uuid.New().String()}, data)
+	m := newMember(n, n.newID(), history{Cluster: uuid.New().String()}, data)
 	defer func() {
 		if err != nil {
 			m.stop()
@@ -117,23 +62,29 @@ func (n *node) restore(upload io.Reader) (_ *member, err error) {
 
 	n.lifecycle.Lock()
 	defer n.lifecycle.Unlock()
-	if n.current() != nil {
+	if n.saved().hasData() {
 		return nil, errors.New("this node was admitted again during the upload")
 	}
-	// A removed member's outdated state goes first, because the task may not have the memory for both.
-	n.discard("it has received a snapshot to restore")
+	// A removed member's outdated state goes first, because the task may not have the memory for both. Its
+	// files stay until the new member is recorded, so that a crash doesn't end the task.
+	n.unload()
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, n.discard("it has received a snapshot to restore"))
+		}
+	}()
 	if err := m.load(); err != nil {
 		return nil, err
 	}
-	n.restored.Store(nil)
+	m.machine.progress.since.Store(0) // this is the new cluster's original
+	m.restored = new(checksums)
 	if loaded, err := m.machine.instance.Load().computeChecksums(hashed); err == nil {
-		n.restored.Store(&loaded)
+		m.restored = &loaded
 	}
 	if err := m.start(); err != nil {
 		return nil, err
 	}
-	n.install(m)
-	return m, nil
+	return m, n.install(m)
 }
 
 func (m *member) receive(upload io.Reader) error {
@@ -141,7 +92,7 @@ func (m *member) receive(upload io.Reader) error {
 	// more after the snapshot. No cluster writes an entry every microsecond, so the clock is above them all.
 	index := uint64(time.Now().UnixMicro())
 	alone := raft.Configuration{Servers: []raft.Server{voter(m.id)}}
-	sink, err := m.snapshots.Create(raft.SnapshotVersionMax, index, 1, alone, index, m.transport)
+	sink, err := ownSnapshots{m.snapshots, m}.Create(raft.SnapshotVersionMax, index, 1, alone, index, m.transport)
 	if err != nil {
 		return err
 	}
@@ -156,23 +107,14 @@ func (m *member) receive(upload io.Reader) error {
 	return sink.Close()
 }
 
-// load restores the received snapshot. The library would do so too, but wouldn't return the reason for a failure.
+// load loads the newest snapshot, unless the state is already as new.
 func (m *member) load() error {
-	snapshots, err := m.snapshots.List()
-	if err != nil || len(snapshots) == 0 {
-		return errors.Join(errors.New("the snapshot's file is missing"), err)
-	}
-	_, file, err := m.snapshots.Open(snapshots[0].ID)
+	_, file, err := m.snapshots.Open(m.newestSnapshot().ID)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	if err := m.machine.Restore(file); err != nil {
-		return err
-	}
-	m.machine.since.Store(0) // this is the new cluster's original
-	m.config.NoSnapshotRestoreOnStart = true
-	return nil
+	return m.machine.Restore(file)
 }
 
 // copyVerified copies all but the last 32 bytes, which must be the SHA-256 hash of the rest.

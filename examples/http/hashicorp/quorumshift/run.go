@@ -1,12 +1,21 @@
 // Package quorumshift runs a hashicorp/raft state machine as an Amazon ECS task that quorumshift can
-// deploy, back up and recover. Copy this folder unchanged, and call [Run] from your main function.
+// deploy, back up and recover. `quorumshift raft vendor` writes and updates this folder, so don't edit it.
+// Call [Run] from your main function.
 //
-// A process is a node. Once it has founded or joined a cluster, it has a member, which is one instance of
-// the Raft library with its log and state. The node listens on four ports:
+// A task runs two processes. The supervisor owns a folder, and restarts the server when it crashes. The
+// server is the node. Once it has founded or joined a cluster, it has a member, which is one instance of the
+// Raft library with its log and state.
+//
+//	the processes          supervisor.go, standin.go, counters.go
+//	what is on disk        record.go, storage.go, entries.go, snapshots.go
+//	after a crash          replay.go, resume.go, stuck.go
+//	memory and disk space  limits.go, memory.go, body.go
+//
+// The node listens on four ports:
 //
 //	service    your handler, served by the leader    forward.go, attempt.go, leader.go
 //	raft       membership, snapshots and checksums   status.go, membership.go, data.go, testrestore.go
-//	bootstrap  the first cluster, and recovery       bootstrap.go, recovery.go
+//	bootstrap  the first cluster, and recovery       bootstrap.go, alone.go, recovery.go
 //	peer       everything between nodes              peers.go, transport.go
 //
 // quorumshift's docs/raft-over-http.yaml specifies the raft and bootstrap ports. No port has authentication
@@ -14,133 +23,71 @@
 package quorumshift
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
-// StateMachine is an ordinary raft.FSM with a checksum. Restore is only ever called on a new, empty
-// instance. If the type implements io.Closer, an instance is closed when the node discards it.
-type StateMachine interface {
-	raft.FSM
-
-	// Checksum returns a string that is equal for equal states. It never runs at the same time as Apply,
-	// so writes wait for it, at each snapshot too. Don't share code with Snapshot, or the checksum can't
-	// reveal a snapshot that leaves something out.
-	Checksum() string
-}
-
-// Service describes your server to [Run].
-type Service[S StateMachine] struct {
-	// New returns an empty state machine.
-	New func() S
-
-	// Handler returns your API for a state machine. It only receives requests on the leader.
-	Handler func(state S, log *Log) http.Handler
-
-	// HealthPath is service.health_path, which every node answers itself. The default is /health.
-	HealthPath string
-
-	// ChecksumFormat must change when a release computes the checksum differently.
-	ChecksumFormat string
-
-	// OldChecksums computes the checksums of earlier releases, by their ChecksumFormat. A release that
-	// changes the format needs the previous one here, or its data can't be compared with the old tasks'.
-	OldChecksums map[string]func(S) string
-
-	// Configure can change the library's settings, such as its timeouts. It's optional.
-	Configure func(*raft.Config)
-}
-
-func (s Service[S]) newInstance(log *Log) instance {
-	state := s.New()
-	formats := map[string]func() string{}
-	for format, compute := range s.OldChecksums {
-		formats[format] = func() string { return compute(state) }
-	}
-	formats[s.ChecksumFormat] = state.Checksum
-	return instance{state, s.Handler(state, log), formats}
-}
-
-// Run serves until the task has to stop, and returns nil after an orderly shutdown.
+// Run serves until the task has to stop, and returns nil after an orderly shutdown. It calls [Supervise].
 //
 // On ECS, arguments is empty. Elsewhere, it's the node's own IP address, followed by those of all founders
 // if the node is one of them. A node that isn't a founder waits to be admitted.
 func Run[S StateMachine](service Service[S], arguments []string) error {
+	link := findSupervisor()
 	terminated, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
+	app, err := service.application(link.folder)
+	if err != nil {
+		return err
+	}
 	task, err := readTask(arguments)
 	if err != nil {
 		return err
 	}
-	folder, err := os.MkdirTemp("", "quorumshift-")
+	n, err := openNode(task, link.folder, link.vitals, app)
 	if err != nil {
-		return fmt.Errorf("cannot create a folder for snapshots (set TMPDIR to a writable one): %w", err)
+		return err
 	}
-	defer os.RemoveAll(folder)
-
-	n := newNode(task, folder, application{
-		create:         service.newInstance,
-		healthPath:     cmp.Or(service.HealthPath, "/health"),
-		checksumFormat: service.ChecksumFormat,
-		configure:      service.Configure,
-	})
-	if len(task.founders) > 0 {
+	n.limits.limitHeap()
+	ports, err := n.listen(link.inherited)
+	if err != nil {
+		return err
+	}
+	if len(task.founders) > 0 && !n.saved().Seen {
 		if err := n.foundLocally(); err != nil {
 			return err
 		}
 	}
-	servers, failed, err := n.listen()
-	if err != nil {
-		return err
+	var servers []*http.Server
+	failed := make(chan error, len(ports))
+	for _, p := range ports {
+		server := newHTTPServer(p.handler)
+		servers = append(servers, server)
+		go func() { failed <- server.Serve(p.listener) }()
 	}
+	if err := link.offer(ports, app.healthPaths); err != nil {
+		return fmt.Errorf("cannot pass the ports to the supervisor: %w", err)
+	}
+	slog.Info("listening", "address", n.address, "port", n.servicePort, "package", Version)
+	go n.resume()
 	go n.watchLeader()
+	go n.keepUp()
 
 	select {
 	case err := <-failed:
 		return err
+	case intent := <-n.exits:
+		n.exit(intent, servers)
 	case <-terminated.Done():
 		n.shutDown(servers)
-		return nil
 	}
-}
-
-// listen opens every port before it serves any, so that a healthy task is also ready to join.
-func (n *node) listen() ([]*http.Server, <-chan error, error) {
-	ports := []struct {
-		number  string
-		handler http.Handler
-	}{
-		{n.servicePort, http.HandlerFunc(n.serveClient)},
-		{n.peerPort, n.peerAPI()},
-		{n.raftPort, n.raftAPI()},
-		{n.bootstrapPort, n.bootstrapAPI()},
-	}
-	var listeners []net.Listener
-	for _, port := range ports {
-		listener, err := net.Listen("tcp", net.JoinHostPort(n.address, port.number))
-		if err != nil {
-			return nil, nil, err
-		}
-		listeners = append(listeners, listener)
-	}
-	var servers []*http.Server
-	failed := make(chan error, len(ports))
-	for i, port := range ports {
-		server := &http.Server{Handler: port.handler, ReadHeaderTimeout: time.Minute}
-		servers = append(servers, server)
-		go func() { failed <- server.Serve(listeners[i]) }()
-	}
-	return servers, failed, nil
+	return nil
 }
 
 func (n *node) raftAPI() http.Handler {
@@ -163,7 +110,32 @@ func (n *node) bootstrapAPI() http.Handler {
 	mux.Handle("POST /bootstrap", endpoint(n.serveBootstrap))
 	mux.Handle("POST /restart-alone", endpoint(n.serveRestartAlone))
 	mux.Handle("POST /restore", endpoint(n.serveRestore))
+	mux.Handle("POST /retire", endpoint(n.serveRetire))
 	return mux
+}
+
+// requestExit ends the server, for a reason that the supervisor doesn't count as a crash.
+func (n *node) requestExit(intent uint64) {
+	select {
+	case n.exits <- intent:
+	default:
+	}
+}
+
+// exit gives the open requests a moment to report what happened. It doesn't return to the service's main
+// function, whose cleanup may need a lock that a panicking Apply still holds.
+func (n *node) exit(intent uint64, servers []*http.Server) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	var closing sync.WaitGroup
+	for _, server := range servers {
+		closing.Go(func() { _ = server.Shutdown(ctx) })
+	}
+	closing.Wait()
+	m := n.member.Load()
+	n.vitals.connected.Store(m != nil && m.stream.isConnected())
+	n.vitals.intent.Store(intent)
+	os.Exit(1)
 }
 
 // shutDown keeps the vote for as long as ECS allows, so that quorumshift can remove the member first.

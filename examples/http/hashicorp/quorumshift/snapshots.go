@@ -1,9 +1,7 @@
 package quorumshift
 
 import (
-	"log/slog"
 	"os"
-	"path/filepath"
 
 	"github.com/hashicorp/raft"
 )
@@ -24,11 +22,40 @@ func (s ownSnapshots) List() ([]*raft.SnapshotMeta, error) {
 		if m.log.member.Load() != m || m.raft.State() != raft.Leader || !m.machine.hasForeignFile.Load() {
 			break
 		}
-		if err := m.raft.Snapshot().Error(); err != nil {
-			slog.Warn("cannot take a snapshot for a peer", "error", err)
-		}
+		_ = m.takeSnapshot() // the library logs a failure
 	}
 	return s.SnapshotStore.List()
+}
+
+func (m *member) takeSnapshot() error { return m.raft.Snapshot().Error() }
+
+func (s ownSnapshots) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
+	sink, err := s.SnapshotStore.Create(version, index, term, members, membersIndex, t)
+	if err != nil {
+		return nil, err
+	}
+	return tidySink{sink, s.member.storage}, nil
+}
+
+// tidySink deletes a failed snapshot's file, which the library leaves behind when the disk is full.
+type tidySink struct {
+	raft.SnapshotSink
+	data *storage
+}
+
+func (s tidySink) Close() error {
+	defer s.tidy()
+	return s.SnapshotSink.Close()
+}
+
+func (s tidySink) Cancel() error {
+	defer s.tidy()
+	return s.SnapshotSink.Cancel()
+}
+
+func (s tidySink) tidy() {
+	_ = os.RemoveAll(s.data.snapshotPath(s.ID() + ".tmp"))
+	s.data.machine.snapshotBytes.Store(s.data.newestSnapshot().Size)
 }
 
 // deleteUnloadedSnapshots removes the file of a refused snapshot. The library stores it before loading it,
@@ -36,8 +63,8 @@ func (s ownSnapshots) List() ([]*raft.SnapshotMeta, error) {
 func (s *storage) deleteUnloadedSnapshots() {
 	snapshots, _ := s.snapshots.List()
 	for _, meta := range snapshots {
-		if meta.Index > s.machine.position().Index {
-			_ = os.RemoveAll(filepath.Join(s.folder, "snapshots", meta.ID))
+		if meta.Index > s.machine.stateIndex() {
+			_ = os.RemoveAll(s.snapshotPath(meta.ID))
 		}
 	}
 }

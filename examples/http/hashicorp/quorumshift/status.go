@@ -20,6 +20,54 @@ type status struct {
 	Checksum         *checksum      `json:"checksum"`
 	Hold             *hold          `json:"hold"`
 	RefusedSnapshot  bool           `json:"refusedSnapshot,omitzero"`
+	Connections      int64          `json:"connections"`
+	*condition
+}
+
+// condition is what /raft/status reports whether or not the node is a member.
+type condition struct {
+	Package  packageVersion `json:"package"`
+	Restarts uint64         `json:"restarts"`
+	Full     string         `json:"full,omitempty"`
+	Halted   halt           `json:"halted,omitzero"`
+	Stuck    string         `json:"stuck,omitempty"`
+}
+
+type packageVersion struct {
+	Language string `json:"language"`
+	Version  string `json:"version"`
+}
+
+type halt struct {
+	Index uint64 `json:"index"`
+}
+
+func (v *vitals) condition() *condition {
+	c := &condition{Package: packageVersion{"go", Version}, Restarts: v.restarts.Load()}
+	if v.streak.Load() >= crashLoopLength {
+		c.Stuck = "crashLoop"
+	}
+	return c
+}
+
+func (n *node) condition() *condition {
+	c := n.vitals.condition()
+	c.Full = n.limits.full()
+	if n.badSnapshot.Load() {
+		c.Stuck = "badSnapshot"
+	}
+	if data := n.data(); data != nil && n.saved().hasData() {
+		c.Halted.Index = data.machine.haltedAt()
+	}
+	return c
+}
+
+// data returns the member's storage, whether or not its state is loaded, or nil.
+func (n *node) data() *storage {
+	if m := n.member.Load(); m != nil {
+		return m.storage
+	}
+	return n.dormant.Load()
 }
 
 type listedMember struct {
@@ -29,18 +77,31 @@ type listedMember struct {
 }
 
 func (n *node) serveStatus(w http.ResponseWriter, _ *http.Request) error {
-	m := n.member.Load()
-	if m == nil {
-		return errors.New("this node is waiting to be admitted")
+	var result status
+	err := errors.New("this node is waiting to be admitted")
+	if m := n.member.Load(); m != nil {
+		result, err = m.status()
+		result.RefusedSnapshot = m.machine.refused.Load() != nil
+	} else if n.saved().Member.Folder != "" {
+		err = errDormant
 	}
-	refused := m.machine.refused.Load() != nil
-	result, err := m.status()
-	if err != nil {
-		writeJSON(w, http.StatusServiceUnavailable, problem{Error: err.Error(), RefusedSnapshot: refused})
+	result.condition, result.Connections = n.condition(), n.connections.Load()
+	if err == nil && result.Stuck == "" {
+		writeJSON(w, http.StatusOK, result)
 		return nil
 	}
-	result.RefusedSnapshot = refused
-	writeJSON(w, http.StatusOK, result)
+	reply := problem{RefusedSnapshot: result.RefusedSnapshot, condition: result.condition}
+	if result.Stuck != "" {
+		err = errors.New("this node is stuck, and can't use its data. Its log has the reason")
+		reply.ID = n.currentID()
+		if data := n.data(); data != nil {
+			if index, term, err := data.lastStored(); err == nil {
+				reply.LastIndex, reply.LastTerm = &index, &term
+			}
+		}
+	}
+	reply.Error = err.Error()
+	writeJSON(w, http.StatusServiceUnavailable, reply)
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 
 	"github.com/hashicorp/raft"
 )
@@ -12,67 +13,103 @@ import (
 // catches up from these entries, and so doesn't depend on a snapshot from the version that failed.
 const retainedLogBytes = 32 << 20
 
-// entryOverhead is roughly the memory that an entry needs in addition to its data.
+// entryOverhead is roughly the space that an entry needs in addition to its data.
 const entryOverhead = 200
 
-// storage is a member's data, which survives /restart-alone. The log is in memory, because a Fargate task's
-// disk is lost together with its process. Snapshots are files, so that none is ever in memory as a whole.
+// storage is a member's data, which survives a crash and /restart-alone.
 type storage struct {
 	folder    string
-	entries   entryStore
+	entries   *entryStore
 	snapshots *raft.FileSnapshotStore
 	machine   *machine
-	log       *Log
+	log       *sharedLog
 }
 
-// entryStore corrects the library's store, which reports 0 as the first index of an empty log, and then
-// counts up from there to delete. After a restore, that would take months.
-type entryStore struct{ *raft.InmemStore }
-
-func (s entryStore) DeleteRange(from, to uint64) error {
-	if from == 0 {
-		return nil
-	}
-	return s.InmemStore.DeleteRange(from, to)
-}
-
-func newStorage(parent string, app application) (*storage, error) {
-	folder, err := os.MkdirTemp(parent, "member-")
+func (n *node) newStorage() (*storage, error) {
+	folder, err := os.MkdirTemp(n.folder, "member-")
 	if err != nil {
-		return nil, fmt.Errorf("cannot create a folder for snapshots: %w", err)
+		return nil, fmt.Errorf("cannot create a folder for the log: %w", err)
+	}
+	data, err := n.openStorage(folder)
+	if err != nil {
+		_ = os.RemoveAll(folder)
+	}
+	return data, err
+}
+
+// openStorage runs none of the service's code, so it works even if that crashes.
+func (n *node) openStorage(folder string) (_ *storage, err error) {
+	s := &storage{folder: folder, log: &sharedLog{limits: n.limits}}
+	unfinished, _ := filepath.Glob(s.snapshotPath("*.tmp"))
+	for _, path := range unfinished {
+		_ = os.RemoveAll(path)
 	}
 	// With two, a snapshot that is about to be sent survives the completion of the next one.
-	snapshots, err := raft.NewFileSnapshotStore(folder, 2, io.Discard)
+	if s.snapshots, err = raft.NewFileSnapshotStore(folder, 2, io.Discard); err != nil {
+		return nil, err
+	}
+	stored, err := mapCounters[progress](folder)
 	if err != nil {
 		return nil, err
 	}
-	s := &storage{folder: folder, entries: entryStore{raft.NewInmemStore()}, snapshots: snapshots, log: &Log{}}
-	s.machine = newMachine(func() instance { return app.create(s.log) }, app.checksumFormat)
+	stored.judgeLastCrash()
+	if s.entries, err = openEntries(folder); err != nil {
+		return nil, err
+	}
+	s.machine = &machine{
+		create:         func() (*instance, error) { return n.app.create(s.log) },
+		checksumFormat: n.app.checksumFormat,
+		progress:       stored,
+		entries:        s.entries,
+	}
 	return s, nil
 }
 
+func (s *storage) snapshotPath(id string) string { return filepath.Join(s.folder, "snapshots", id) }
+
+func (s *storage) close() {
+	s.machine.unload()
+	_ = s.entries.Close()
+}
+
 func (s *storage) delete() {
-	s.machine.replace(nil)
+	s.close()
 	_ = os.RemoveAll(s.folder)
+}
+
+// newestSnapshot returns an empty description if there's no snapshot.
+func (s *storage) newestSnapshot() raft.SnapshotMeta {
+	if snapshots, _ := s.snapshots.List(); len(snapshots) > 0 {
+		return *snapshots[0]
+	}
+	return raft.SnapshotMeta{}
+}
+
+// lastStored returns the index and the term at which the data on disk ends, which may be in a snapshot.
+func (s *storage) lastStored() (index, term uint64, err error) {
+	newest := s.newestSnapshot()
+	if index, err = s.entries.LastIndex(); err != nil || index <= newest.Index {
+		return newest.Index, newest.Term, err
+	}
+	entry, err := s.entries.read(index)
+	return index, entry.Term, err
 }
 
 // countRetainedEntries returns how many of the latest entries fit into retainedLogBytes.
 func (s *storage) countRetainedEntries() uint64 {
 	last, _ := s.entries.LastIndex()
-	var entry raft.Log
 	var count uint64
-	for size := 0; s.entries.GetLog(last-count, &entry) == nil; count++ {
-		if size += len(entry.Data) + entryOverhead; size > retainedLogBytes {
-			break
+	for size := 0; ; count++ {
+		entry, err := s.entries.read(last - count)
+		if size += max(len(entry.Data)+entryOverhead, minEntryWeight); err != nil || size > retainedLogBytes {
+			return count
 		}
 	}
-	return count
 }
 
 // dropFirstEntry makes every empty node join from a snapshot, even while the log is short. Each deployment
 // then tests the code that the backups depend on, while the old tasks still have the data to compare with.
+// The entry is only hidden from the library, so a restart can still do without a bad snapshot.
 func (s *storage) dropFirstEntry(snapshotIndex uint64) {
-	if first, _ := s.entries.FirstIndex(); first == 1 && snapshotIndex > 1 {
-		_ = s.entries.DeleteRange(1, 1)
-	}
+	s.entries.hidesFirst.Store(snapshotIndex > 1)
 }

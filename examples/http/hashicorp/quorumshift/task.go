@@ -19,8 +19,9 @@ const metadataVariable = "ECS_CONTAINER_METADATA_URI_V4"
 type task struct {
 	address  string
 	founders []string
+	onECS    bool
 
-	servicePort, raftPort, peerPort, bootstrapPort string
+	servicePort, raftPort, peerPort, bootstrapPort, healthPort string
 
 	peersName   string // a DNS name that lists other tasks, or ""
 	stopTimeout time.Duration
@@ -34,13 +35,14 @@ func readTask(arguments []string) (task, error) {
 		bootstrapPort: cmp.Or(os.Getenv("QUORUMSHIFT_BOOTSTRAP_PORT"), "2381"),
 		peersName:     os.Getenv("QUORUMSHIFT_PEERS"),
 	}
+	t.healthPort = cmp.Or(os.Getenv("QUORUMSHIFT_HEALTH_PORT"), t.servicePort)
 	seconds, err := strconv.ParseUint(cmp.Or(os.Getenv("QUORUMSHIFT_STOP_SECONDS"), "30"), 10, 16)
 	if err != nil {
 		return t, fmt.Errorf("QUORUMSHIFT_STOP_SECONDS must be a number of seconds: %w", err)
 	}
 	t.stopTimeout = time.Duration(seconds) * time.Second
 
-	if len(arguments) == 0 {
+	if t.onECS = len(arguments) == 0; t.onECS {
 		if t.address, err = fetchOwnAddress(); err != nil {
 			return t, fmt.Errorf("cannot read the ECS task metadata (outside ECS, pass the node's IP address): %w", err)
 		}

@@ -103,6 +103,8 @@ func (t *restoreTest) proceed(bytes int) error {
 		t.stopped = refusal{http.StatusBadRequest, "the caller has hung up"}
 	case t.node.restoring.Load():
 		t.stopped = conflict("%v", errRestoring)
+	case t.node.dormant.Load() != nil:
+		t.stopped = conflict("%v", errDormant)
 	case m != t.member:
 		t.stopped = conflict("this node joined a cluster during the test")
 	case m != nil && m.raft.State() == raft.Leader:
@@ -173,7 +175,7 @@ func (t *restoreTest) inspect(stage failedStage, use func(*instance) error) (sum
 	defer func() { loaded.close(); loaded = nil }()
 	err = t.run(stage, func() (err error) {
 		if err = t.rewind(); err == nil {
-			loaded, err = loadInstance(func() instance { return t.node.app.create(&Log{}) }, bufio.NewReader(t))
+			loaded, err = loadInstance(func() (*instance, error) { return t.node.app.create(nil) }, bufio.NewReader(t))
 		}
 		return err
 	})
@@ -200,7 +202,7 @@ func (t *restoreTest) save(loaded *instance) error {
 			return err
 		}
 		defer snapshot.Release()
-		sink := &testSink{Writer: bufio.NewWriter(t)}
+		sink := &plainSink{Writer: bufio.NewWriter(t)}
 		if err := snapshot.Persist(sink); err != nil {
 			return err
 		}
@@ -218,23 +220,24 @@ func (t *restoreTest) run(stage failedStage, call func() error) error {
 	return stage
 }
 
-type testSink struct {
+// plainSink takes a snapshot that the library doesn't keep.
+type plainSink struct {
 	*bufio.Writer
 	closed bool
 	err    error
 }
 
-func (s *testSink) ID() string { return "test-restore" }
+func (s *plainSink) ID() string { return "unlisted" }
 
 // As with the library's sink, only the first call to Close or Cancel counts.
-func (s *testSink) Close() error {
+func (s *plainSink) Close() error {
 	if !s.closed {
 		s.closed, s.err = true, s.Flush()
 	}
 	return s.err
 }
 
-func (s *testSink) Cancel() error {
+func (s *plainSink) Cancel() error {
 	if !s.closed {
 		s.closed, s.err = true, errors.New("the snapshot was cancelled")
 	}

@@ -3,22 +3,65 @@ package quorumshift
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/url"
+	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 )
 
 // transport is the library's own, without pipelining. A pipeline can block forever when a follower rejects
 // an entry, and a recovery could then never stop the member. Entries are still sent in batches.
-type transport struct{ *raft.NetworkTransport }
+type transport struct {
+	*raft.NetworkTransport
+	entries *entryStore
+	stream  *stream
+}
 
-func newTransport(s *stream) transport {
-	return transport{raft.NewNetworkTransport(s, 3, 10*time.Second, nil)}
+// maxBatchBytes ends a batch of entries, because its receiver holds several copies of it.
+const maxBatchBytes = 4 << 20
+
+var errDisconnected = errors.New("this member has no connection to its cluster")
+
+func newTransport(s *stream, entries *entryStore, logger hclog.Logger) transport {
+	return transport{raft.NewNetworkTransportWithLogger(s, 3, 10*time.Second, logger), entries, s}
+}
+
+// AppendEntries shortens the batch in place. The library reads from the request how far the peer has come.
+func (t transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
+	if err := t.entries.completeBatch(request); err != nil {
+		return err
+	}
+	return t.NetworkTransport.AppendEntries(id, target, request, response)
+}
+
+func (t transport) RequestVote(id raft.ServerID, target raft.ServerAddress, request *raft.RequestVoteRequest, response *raft.RequestVoteResponse) error {
+	if request.LeadershipTransfer {
+		t.stream.givenTerm.Store(request.Term)
+	}
+	return t.NetworkTransport.RequestVote(id, target, request, response)
+}
+
+func (s *entryStore) completeBatch(request *raft.AppendEntriesRequest) (err error) {
+	size := 0
+	for i, entry := range request.Entries {
+		if request.Entries[i], err = s.complete(entry); err != nil {
+			return err
+		}
+		if size += len(request.Entries[i].Data); size >= maxBatchBytes {
+			request.Entries = request.Entries[:i+1]
+			// The peer may have another leader's entries after these, and would take them as committed.
+			request.LeaderCommitIndex = min(request.LeaderCommitIndex, entry.Index)
+			break
+		}
+	}
+	return nil
 }
 
 func (transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
@@ -35,14 +78,26 @@ type stream struct {
 	incoming chan net.Conn
 	open     context.Context
 	cancel   context.CancelFunc
+
+	allowed   atomic.Bool          // see rejoin
+	givenTerm atomic.Uint64        // the last term in which a leader asked this member to take over
+	onRefusal func(address string) // called when a peer doesn't have the expected ID and history
 }
 
 func newStream(id string, h history, port string) *stream {
 	open, cancel := context.WithCancel(context.Background())
-	return &stream{id, h, port, make(chan net.Conn), open, cancel}
+	return &stream{id: id, history: h, port: port, incoming: make(chan net.Conn), open: open, cancel: cancel}
 }
 
+// connect allows connections, unless the stream has been closed.
+func (s *stream) connect() { s.allowed.Store(true) }
+
+func (s *stream) isConnected() bool { return s.allowed.Load() && s.open.Err() == nil }
+
 func (s *stream) Dial(id raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	if !s.isConnected() {
+		return nil, errDisconnected
+	}
 	host := net.JoinHostPort(addressOf(string(id)), s.port)
 	dialer := net.Dialer{Timeout: timeout}
 	raw, err := dialer.DialContext(s.open, "tcp", host)
@@ -54,6 +109,9 @@ func (s *stream) Dial(id raft.ServerAddress, timeout time.Duration) (net.Conn, e
 	query := url.Values{"id": {string(id)}, "cluster": {s.history.Cluster}, "incarnation": {s.history.Incarnation}}
 	if err := upgrade(connection, &url.URL{Host: host, Path: "/connect", RawQuery: query.Encode()}); err != nil {
 		connection.Close()
+		if _, refused := errors.AsType[refusal](err); refused {
+			s.onRefusal(addressOf(string(id)))
+		}
 		return nil, err
 	}
 	return connection, connection.SetDeadline(time.Time{})
@@ -82,6 +140,9 @@ func (n *node) serveConnect(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if !m.stream.isConnected() {
+		return errDisconnected
+	}
 	raw, _, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		return err
@@ -99,6 +160,12 @@ func (n *node) serveConnect(w http.ResponseWriter, r *http.Request) error {
 func (n *node) memberFor(id string, h history) (*member, error) {
 	if m := n.member.Load(); m != nil && m.id == id && m.history == h {
 		return m, nil
+	}
+	if n.saved().isReplaced(h) {
+		return nil, errReplaced
+	}
+	if n.dormant.Load() != nil { // loading holds the lock
+		return nil, errDormant
 	}
 	n.lifecycle.Lock()
 	defer n.lifecycle.Unlock()
