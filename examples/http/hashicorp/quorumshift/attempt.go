@@ -30,7 +30,7 @@ func (n *node) serveAsLeader(w http.ResponseWriter, r *http.Request, body *repla
 	defer request.Body.Close()
 	current.handler.ServeHTTP(a, request)
 	if a.hijacked != nil {
-		a.hijacked.countIn(&n.connections)
+		a.hijacked.addTo(&n.connections)
 	}
 	if a.beginEffect() {
 		return true
@@ -128,7 +128,7 @@ type hijackedConnection struct {
 	counter *atomic.Int64
 }
 
-func (c *hijackedConnection) countIn(counter *atomic.Int64) {
+func (c *hijackedConnection) addTo(counter *atomic.Int64) {
 	c.lock.Lock()
 	defer c.lock.Unlock()
 	if !c.closed {
