@@ -771,8 +771,9 @@ class Wiring:
 
             certificates = NodeCertificates(self.access, self.settings.raft_port)
         tasks = self.task_checks if self.settings.raft_secret else None
-        wants_checksums = self.server_kind.is_own_code and not self.settings.declines_backups
-        return ClusterWarnings(self.raft, certificates, tasks, wants_checksums)
+        is_own_code = self.server_kind.is_own_code
+        wants_checksums = is_own_code and not self.settings.declines_backups
+        return ClusterWarnings(self.raft, certificates, tasks, wants_checksums, is_own_code)
 
     @property
     def task_checks(self) -> TaskChecks | None:

@@ -4,7 +4,6 @@ from collections.abc import Callable
 from typing import Any
 
 from quorumshift.domain.cluster.state import SAME_PROBLEM_SECONDS
-from quorumshift.domain.cluster.warnings import NO_CHECKSUMS
 from quorumshift.domain.deployment.poll import build_embedded_metrics
 from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.messages.notice import build_periodic_cleanup_notice, build_warning_notice
@@ -72,7 +71,7 @@ def send_warnings() -> None:
     day = app.clock.now() // SAME_PROBLEM_SECONDS
     for warning in app.warnings.find(lambda: app.observer.observe(deployment=None)):
         notice = build_warning_notice(app.messages.service, warning)
-        cause = warning.code if warning.code == NO_CHECKSUMS else f"{warning.code}-{day:.0f}"
+        cause = warning.code if warning.is_sent_once else f"{warning.code}-{day:.0f}"
         app.alerter.notify_once(cause, notice)
 
 

@@ -8,9 +8,11 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.cluster.server_problems import explain_failed_green_server
 from quorumshift.domain.cluster.state import COMPARE, ClusterState
 from quorumshift.domain.deployment.approval import is_unsafe_to_stop
 from quorumshift.domain.deployment.checks import find_green_leader
+from quorumshift.domain.deployment.poll import explain_server_fault
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.reconciler.gaps import should_have_run_hooks
 from quorumshift.domain.releases import OLDEST_SUPPORTED, VERSION, StackRelease
@@ -50,6 +52,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         state = _flag_unmarked_upgrade(state, handover_input.deployment)
         # Once the handover has turned back, the check would only delay it.
         if (event.get("plan") or event).get("goal") == Colour.GREEN.value:
+            state = _flag_failed_server(state, handover_input.deployment)
             state = _flag_failing_voter(state, handover_input.deployment)
             state = _add_leader_watch(state, handover_input.deployment)
     if handover_input.goal is None:  # the caller is the CLI, not a handover
@@ -73,6 +76,17 @@ def _flag_unmarked_upgrade(state: ClusterState, deployment: str) -> ClusterState
     is_marked = app.deployments.describe_briefly(deployment).irreversible
     reason = explain_refused_upgrade(upgrades, old, new, is_marked=is_marked)
     return replace(state, veto=reason)
+
+
+def _flag_failed_server(state: ClusterState, deployment: str) -> ClusterState:
+    """Set ``veto`` if a green server has crashed or halted, and blue can take the votes back. Blue
+    may stop before the pipeline's next poll."""
+    if state.veto or state.stopped or not explain_failed_green_server(state.cluster):
+        return state
+    details = wiring().deployments.describe(deployment)
+    if is_unsafe_to_stop(details, state.cluster):
+        return state
+    return replace(state, veto=explain_server_fault(details, state.cluster))
 
 
 def _flag_failing_voter(state: ClusterState, deployment: str) -> ClusterState:

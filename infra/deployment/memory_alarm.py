@@ -12,9 +12,9 @@ _PERCENT = 85
 
 
 def add_memory_alarm(scope: Construct, configuration: Configuration, topic: sns.ITopic) -> None:
-    """Add it if the tasks run a launcher, and so lose their data when they stop. It never stops a
-    deployment, which may be the one that adds memory."""
-    if not configuration.raft.launcher or configuration.adopt.service:
+    """Add it if the stacks create the service, whose tasks lose their data when they stop. It never
+    stops a deployment, which may be the one that adds memory."""
+    if configuration.adopt.service:
         return
     names = configuration.names
     alarm = cloudwatch.Alarm(
@@ -22,8 +22,8 @@ def add_memory_alarm(scope: Construct, configuration: Configuration, topic: sns.
         "MemoryAlarm",
         alarm_name=names.memory_alarm,
         alarm_description=f"A task of {names.service} uses more than {_PERCENT}% of its memory, "
-        "and loses its copy of the data if it runs out. Raise service.memory, and run `quorumshift "
-        f"install --apply-settings`. Environment: {configuration.environment.name}.",
+        "and may lose its copy of the data if it runs out. Raise service.memory, and run "
+        f"`quorumshift install --apply-settings`. Environment: {configuration.environment.name}.",
         metric=cloudwatch.Metric(
             namespace="AWS/ECS",
             metric_name="MemoryUtilization",

@@ -84,7 +84,7 @@ class BootstrapPort:
 
 
 class RecoveryPort:
-    """Implements ``ports.MemberRestart``. ``port``: the same on every task. With ``access``, a
+    """Implements ``ports.SupervisedRestart``. ``port``: the same on every task. With ``access``, a
     snapshot is sent over its TLS. ``find_used_revision`` returns a revision that a restored cluster
     must stay above although the clock doesn't, or 0."""
 
@@ -115,12 +115,22 @@ class RecoveryPort:
         is_valid = response.status in SUCCESS and isinstance(response.body.get("data"), bool)
         return response.body if is_valid else None
 
-    def restart_alone(self, address: str, raft_id: str) -> None:
+    def restart_alone(
+        self, address: str, raft_id: str, *, skip: int = 0, accepts_data_loss: bool = False
+    ) -> None:
         """Ask the task to restart its member as a single-node cluster, keeping its data."""
         error_prefix = f"Cannot restart {address} as a single-node cluster"
-        self._post_once(
-            error_prefix, address, "/restart-alone", {"raftId": raft_id}, _RESTART_SECONDS
-        )
+        options = {"skip": skip, "acceptDataLoss": accepts_data_loss}
+        body = {"raftId": raft_id} | {key: value for key, value in options.items() if value}
+        self._post_once(error_prefix, address, "/restart-alone", body, _RESTART_SECONDS)
+
+    def retire(self, address: str) -> None:
+        """Ask a stuck node to give up its cluster."""
+        error_prefix = f"Cannot retire the stuck node {address}"
+        if (member := self._fetch_member(address)) is None:
+            raise Transient(f"{error_prefix}: it did not respond to POST /member")
+        body = {"node": member.get("node")}
+        self._post_once(error_prefix, address, "/retire", body, _RESTART_SECONDS)
 
     def restore(self, address: str, size: int, pieces: Iterable[bytes], seconds: float) -> None:
         """Upload a snapshot of ``size`` bytes, from which the task starts a new cluster."""

@@ -183,6 +183,20 @@ class MemberRestart(Protocol):
         it starts. Raises ``ChangeRefused``, and ``Transient``, also after ``seconds``."""
 
 
+class SupervisedRestart(MemberRestart, Protocol):
+    """Also restarts a halted or stuck server (``domain/recovery/supervised.py``). Each method
+    raises ``ChangeRefused`` or ``Transient``."""
+
+    def restart_alone(
+        self, address: str, raft_id: str, *, skip: int = 0, accepts_data_loss: bool = False
+    ) -> None:
+        """``skip`` is the index of a command to leave out. With ``accepts_data_loss``, the member
+        loads its own snapshot despite a wrong checksum."""
+
+    def retire(self, address: str) -> None:
+        """Have a stuck node give up its cluster, and report that it has no data."""
+
+
 class SnapshotThrottled(Transient):
     """The server limits how often it sends a snapshot, and has refused this one."""
 

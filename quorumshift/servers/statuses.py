@@ -13,6 +13,7 @@ from quorumshift.domain.cluster.observation import (
     RaftRole,
     RaftView,
 )
+from quorumshift.domain.cluster.server_state import ServerState
 from quorumshift.domain.cluster.unfinished_restore import UnfinishedRestore
 from quorumshift.domain.errors import MissingResource, Transient
 
@@ -83,6 +84,7 @@ class UnreachableReason:
     ``refused``: the HTTP status with which the node rejects all clients like ours, or 0.
     ``denied``: the node's address and error text, if it only rejects our user.
     ``refused_snapshot``: it has no status because it couldn't load a peer's snapshot correctly.
+    ``server``: what it reports about its server, although it has no member's status.
     """
 
     why: str
@@ -91,6 +93,7 @@ class UnreachableReason:
     refused: int = 0
     denied: tuple[str, str] = ("", "")
     refused_snapshot: bool = False
+    server: ServerState = field(default_factory=ServerState)
 
 
 def resolve_member_addresses(

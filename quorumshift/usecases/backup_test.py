@@ -107,5 +107,5 @@ def list_old_followers(cluster: ClusterObservation) -> list[str]:
         node.address
         for node in cluster.nodes
         if node.colour is Colour.BLUE and node.role is RaftRole.VOTER
-        if node.report and node.report.leader != node.raft_id
+        if node.report and node.report.leader != node.raft_id and not node.server.full
     ]

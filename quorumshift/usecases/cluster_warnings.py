@@ -10,6 +10,7 @@ from quorumshift.domain.cluster.credentials import (
     warn_of_task_access,
 )
 from quorumshift.domain.cluster.observation import ClusterObservation, RaftRole
+from quorumshift.domain.cluster.server_problems import warn_of_server_problems
 from quorumshift.domain.cluster.warnings import (
     ClusterWarning,
     must_keep_copies,
@@ -23,23 +24,25 @@ from quorumshift.ports.raft import Certificates, HasQuota, RaftControl, TaskChec
 @dataclass(frozen=True, slots=True)
 class ClusterWarnings:
     """``certificates`` is ``None`` without TLS, and ``tasks`` unless the nodes have credentials
-    and a launcher that can check them. ``wants_checksums`` is set for a team's own server, unless
-    it declines backups."""
+    and a launcher that can check them. ``is_own_code`` is set for a team's own server, and
+    so is ``wants_checksums``, unless it declines backups."""
 
     raft: RaftControl
     certificates: Certificates | None = None
     tasks: TaskChecks | None = None
     wants_checksums: bool = False
+    is_own_code: bool = False
 
     def find(self, observe: Callable[[], ClusterObservation]) -> tuple[ClusterWarning, ...]:
         """Return the warnings, most urgent first. ``observe`` is only called if a check needs it.
         Raises ``Transient``."""
         has_quota = hasattr(self.raft, "fetch_usage")
-        if not (has_quota or self.certificates or self.tasks or self.wants_checksums):
+        is_own_code = self.is_own_code or self.wants_checksums
+        if not (has_quota or self.certificates or self.tasks or is_own_code):
             return ()
         cluster = observe()
         space = _check_space(cast(HasQuota, self.raft), cluster) if has_quota else ()
-        warnings = [*space, *self._check_credentials(cluster)]
+        warnings = [*warn_of_server_problems(cluster), *space, *self._check_credentials(cluster)]
         if must_keep_copies(cluster, declines_backups=not self.wants_checksums):
             warnings.append(warn_of_missing_checksums())
         return tuple(warnings)

@@ -125,6 +125,8 @@ class CopyChecks:
         if not (self.capabilities.has_own_snapshots and is_mixed and is_uncompared):
             return _PASSED
         why = comparison.what if not comparison.readings else "the old checksums are invalid"
+        if any(node.address in blue and node.server.halted_at for node in nodes):
+            why = "the old tasks had halted"
         is_excused = state.is_rollback or state.accepts_data_loss
         if not self.requires_checksums or blue_lacks or is_excused:
             note = f"The new tasks' data was not compared with the old tasks', because {why}."
@@ -175,6 +177,7 @@ class CopyChecks:
             node.address
             for node in cluster.nodes
             if node.colour is Colour.BLUE and node.ready and node.role is RaftRole.NON_MEMBER
+            if not node.server.full
         ]
         if not self.tester:
             return RestoreReply(RestoreStatus.MISSING, "snapshots are off")

@@ -16,6 +16,7 @@ from quorumshift.domain.cluster.degraded import accepts_full_database
 from quorumshift.domain.cluster.health import Decision, assess_health, evaluate_health
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.server_problems import why_old_leader_refuses
 from quorumshift.domain.deployment.checks import are_checks_due
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import ChangeRefused
@@ -173,7 +174,11 @@ class HookChecks:
     def after_allow_test_traffic(self, deployment: str) -> HookResult:
         """Check that green, and only green, serves the test listener. Then run the load test and
         the team's own checks."""
-        return self._add_custom_checks(deployment, self._check_test_traffic(deployment))
+        cluster, result = self.check_test_listener(deployment)
+        if not result.passed:
+            return result
+        result = self._check_test_traffic(deployment, cluster, result)
+        return self._add_custom_checks(deployment, cluster, result)
 
     def check_test_listener(self, deployment: str) -> tuple[ClusterObservation, HookResult]:
         """Observe the cluster, and check that the test listener forwards only to green."""
@@ -190,12 +195,23 @@ class HookChecks:
             )
         return cluster, HookResult("AfterAllowTestTraffic", passed, reason, evidence)
 
-    def _check_test_traffic(self, deployment: str) -> HookResult:
-        """Check that the test listener forwards only to the green tasks and that they respond to
-        test requests. Then run the load test, if one is configured."""
-        cluster, result = self.check_test_listener(deployment)
-        if not result.passed:
-            return result
+    def _check_test_traffic(
+        self, deployment: str, cluster: ClusterObservation, result: HookResult
+    ) -> HookResult:
+        """Add to the test listener's ``result`` whether the green tasks respond to test requests.
+        Then run the load test, if one is configured."""
+        leader = evaluate_health(cluster, self.policy).leader
+        if leader and leader.server.halted_at:  # they're sent once green leads
+            result = skip_test_requests(result, why_old_leader_refuses(cluster))
+        else:
+            result = self._test_green_tasks(deployment, cluster, result)
+        if result.passed and self.default_trial and leader:
+            return self.default_trial.add_baseline(result, leader.address)
+        return result
+
+    def _test_green_tasks(
+        self, deployment: str, cluster: ClusterObservation, result: HookResult
+    ) -> HookResult:
         green = sorted(node.address for node in _list_green_nodes(cluster))
         direct_failure = self._requests.send_to_tasks(green)
         blue = [node.address for node in cluster.nodes if node.colour is Colour.BLUE]
@@ -216,11 +232,7 @@ class HookChecks:
         )
         if needs_listener and (problem := self._wait_for_listener(deployment)):
             return replace(result, passed=False, reason=problem)
-        result = self._send_test_requests(result.name, len(green), result.evidence)
-        leader = evaluate_health(cluster, self.policy).leader
-        if result.passed and self.default_trial and leader:
-            return self.default_trial.add_baseline(result, leader.address)
-        return result
+        return self._send_test_requests(result.name, len(green), result.evidence)
 
     def _wait_for_listener(self, deployment: str) -> str:
         """Wait until the test listener's requests reach green. Return the problem if they don't."""
@@ -282,7 +294,7 @@ class HookChecks:
         if not result.passed:
             return result
         result = self.add_image_check(deployment, result)
-        return self._add_custom_checks(deployment, result, between_steps=True)
+        return self._add_custom_checks(deployment, health.observation, result, between_steps=True)
 
     def skip_handover(self) -> HookResult | None:
         """Return ``None``, because only the handover can pass the last hook."""
@@ -299,7 +311,12 @@ class HookChecks:
         )
 
     def _add_custom_checks(
-        self, deployment: str, result: HookResult, *, between_steps: bool = False
+        self,
+        deployment: str,
+        cluster: ClusterObservation,
+        result: HookResult,
+        *,
+        between_steps: bool = False,
     ) -> HookResult:
         """If ``result`` has passed, run the user's ``[[checks]]`` and add their results to it.
 
@@ -307,6 +324,9 @@ class HookChecks:
         """
         if self.custom_checks is None or not result.passed:
             return result
+        if refusal := why_old_leader_refuses(cluster):
+            reason = f"{result.reason} Your checks wait until green leads, because {refusal}."
+            return replace(result, reason=reason)
         details = self.deployments.describe(deployment)
         if between_steps and not are_checks_due(details, checks=()):
             return result

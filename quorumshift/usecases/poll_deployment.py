@@ -6,6 +6,7 @@ from quorumshift.domain.cluster.degraded import excuse_full_database, relax_for_
 from quorumshift.domain.cluster.health import Verdict, assess_health
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.server_problems import why_old_leader_refuses
 from quorumshift.domain.deployment.alarm_versions import assign_versions
 from quorumshift.domain.deployment.approval import is_unsafe_to_stop
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
@@ -290,6 +291,8 @@ class DeploymentMonitor:
     ) -> str:
         """Return the name of the result that the checks should produce now, or an empty string."""
         deployment = observation.deployment
+        if observation.cluster and why_old_leader_refuses(observation.cluster):
+            return ""
         if not self.has_hook_per_step and are_checks_due(deployment, results):
             return BETWEEN_STEPS
         is_due = are_leader_checks_due(deployment, observation.cluster, results)

@@ -8,6 +8,7 @@ Lambda function sends the snapshot to the task, so that no task needs access to 
 import contextlib
 from collections.abc import Callable
 from dataclasses import dataclass, replace
+from typing import cast
 
 from quorumshift.domain.cluster.degraded import explain_rejected_writes, suggest_override
 from quorumshift.domain.cluster.health import evaluate_health
@@ -27,10 +28,10 @@ from quorumshift.domain.recovery.quorum_recovery import (
     RecoveryDecision,
     RecoveryPlan,
     WriteStop,
-    plan_recovery,
     plan_restore,
     wait_for_empty_deployment,
 )
+from quorumshift.domain.recovery.supervised import plan_around_stuck_nodes, plan_skip
 from quorumshift.domain.snapshots.occasions import (
     CompletedRestore,
     RestoreChoice,
@@ -40,7 +41,7 @@ from quorumshift.domain.snapshots.occasions import (
 )
 from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.ports.deployments import Deployments
-from quorumshift.ports.raft import MemberRestart, SnapshotStore
+from quorumshift.ports.raft import MemberRestart, SnapshotStore, SupervisedRestart
 from quorumshift.ports.system import Clock
 from quorumshift.usecases.bootstrap import Bootstrapper
 from quorumshift.usecases.observer import PAUSE, Observer, retry_until
@@ -87,7 +88,7 @@ class QuorumRecovery:
     undo_location: str = ""
     """The location of the safety snapshot, which must exist before any data is overwritten."""
     accepts_data_loss: bool = False
-    """Whether the operator wants to overwrite the data even if that snapshot lacks some of it."""
+    """Whether the operator gives up data that this snapshot lacks, or that a stuck node has."""
 
     def plan(self) -> RecoveryPlan:
         """Plan the recovery, without changing anything. Raises ``Transient``."""
@@ -125,7 +126,14 @@ class QuorumRecovery:
             return plan_continuation(cluster, self._find(restore.snapshot) or deleted, self.policy)
         running = [node.address for node in cluster.nodes if node.task or node.stopping]
         data = self.restart.have_data(running) if self.restart else None
-        plan = plan_recovery(cluster, data)
+        plan = plan_around_stuck_nodes(
+            cluster,
+            data,
+            accepts_data_loss=self.accepts_data_loss,
+            prefers_snapshot=bool(self.snapshot_location),
+        )
+        if plan.decision is RecoveryDecision.NOTHING and self.restart:
+            plan = self._plan_skip(cluster) or plan
         if plan.decision is RecoveryDecision.NOTHING and self.overwriter:
             snapshot = self._find(self.snapshot_location) if self.may_overwrite else None
             if snapshot is None:
@@ -136,8 +144,10 @@ class QuorumRecovery:
             why = self.overwriter.raft.why_cannot_fence(plan.address) if plan.overwrites else ""
             return refuse_overwrite(why) if why else plan
         if not plan.all_lost:
-            can_be_saved = plan.decision is RecoveryDecision.RESTART and self.snapshots is not None
-            return replace(plan, can_be_saved=can_be_saved)
+            has_state = plan.decision is RecoveryDecision.RESTART and not plan.loads_bad_snapshot
+            return replace(plan, can_be_saved=has_state and self.snapshots is not None)
+        if data and plan.retires:
+            data = {**data, **dict.fromkeys(plan.retires, False)}
         plan = self._plan_after_total_loss(plan, cluster, data)
         if self.find_empty_deployment is None:
             return plan
@@ -146,6 +156,14 @@ class QuorumRecovery:
         if plan.confirmation_key:
             return plan
         return replace(plan, reason=suggest_override(plan.reason, cluster, self.policy))
+
+    def _plan_skip(self, cluster: ClusterObservation) -> RecoveryPlan | None:
+        """Plan to leave out a halting command, unless the operator wants a snapshot instead, or a
+        deployment may be about to apply it."""
+        plan = None if self.snapshot_location else plan_skip(cluster, self.policy)
+        if plan and self.overwriter and (why := self.overwriter.why_busy()):
+            return RecoveryPlan(RecoveryDecision.WAIT, f"The cluster has halted. {why}")
+        return plan
 
     def _plan_after_total_loss(
         self, plan: RecoveryPlan, cluster: ClusterObservation, data: HasData | None
@@ -330,7 +348,17 @@ class QuorumRecovery:
     ) -> None:
         """Restart the chosen node as the only voter, from its own data or a snapshot, and wait for
         it."""
-        if plan.snapshot is None:
+        supervised = cast("SupervisedRestart", restart)  # no other server is halted or stuck
+        for address in plan.retires:
+            supervised.retire(address)
+        if plan.skips or plan.loads_bad_snapshot:
+            supervised.restart_alone(
+                plan.address,
+                plan.raft_id,
+                skip=plan.skips,
+                accepts_data_loss=plan.loads_bad_snapshot,
+            )
+        elif plan.snapshot is None:
             restart.restart_alone(plan.address, plan.raft_id)
         elif self.snapshots is not None:
             chunks = self.snapshots.read(plan.snapshot.location)

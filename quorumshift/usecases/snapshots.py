@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.server_problems import choose_snapshot_source
 from quorumshift.domain.errors import Transient
 from quorumshift.ports.raft import SnapshotSource, SnapshotStore, SnapshotThrottled
 from quorumshift.usecases.observer import Observer
@@ -26,8 +27,8 @@ class SnapshotSaver:
     ) -> tuple[str, int]:
         """Save a snapshot within ``seconds``, and return its location and its size in bytes.
 
-        The snapshot comes from the voter at ``address`` or, by default, from the leader, which has
-        the latest data. Nothing is saved if this raises ``SnapshotFailed`` or ``Transient``.
+        The snapshot comes from the voter at ``address`` or, by default, from the member with the
+        latest data. Nothing is saved if this raises ``SnapshotFailed`` or ``Transient``.
         ``waits_for_turn`` retries while the server's rate limit refuses the snapshot.
         """
         cluster = self.observer.observe(deployment=None)
@@ -35,7 +36,8 @@ class SnapshotSaver:
             voter = next((node for node in cluster.voters if node.address == address), None)
             problem = f"{address} is not a voter in the Raft cluster"
         else:
-            voter = evaluate_health(cluster, self.policy).leader
+            leader = evaluate_health(cluster, self.policy).leader
+            voter = choose_snapshot_source(cluster, leader) if leader else None
             problem = "the Raft cluster has no leader"
         if voter is None:
             raise Transient(f"no snapshot was saved, because {problem}")

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorumshift.domain.cluster.degraded import has_only_blue_voters
+from quorumshift.domain.cluster.server_problems import why_old_leader_refuses
 from quorumshift.domain.cluster.warnings import UNCOMPARED, must_keep_copies
 from quorumshift.domain.deleted_resources import describe_missing_alarm
 from quorumshift.domain.deployment.empty_start import NO_DATA, DataFindings
@@ -60,10 +61,17 @@ class RaftVerifier:
         keeps_copies = must_keep_copies(health.observation, declines_backups=self.declines_backups)
         if request and request.is_canary and keeps_copies:
             return result | {"skipped": UNCOMPARED}
+        refusal = why_old_leader_refuses(health.observation)
+        if request and request.is_canary and refusal:
+            return result | {"skipped": refusal}
         # The guard keeps its own list, in the deployment's record.
         if request and self.is_blue_green:
             self._refuse_other_routes(request, state)
             result |= self._check_alarms(request, state)
+            if refusal and not request.ignore_alarms:
+                # Green forwards to that leader, so its alarms would roll back the fix.
+                result["ignoredAlarms"] = sorted(alarm.name for alarm in self.read_alarms())
+                result["reasons"] = [*result["reasons"], f"Alarms are ignored, because {refusal}."]
         if state.allows_degraded:
             # Another deployment could still swap the target groups' roles.
             require_no_deployment(self.find_active_deployment())

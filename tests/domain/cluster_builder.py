@@ -1,6 +1,6 @@
 """Builds a cluster observation from lists of addresses, using the product's own matching."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from quorumshift.domain.cluster.matching import build_cluster_observation
 from quorumshift.domain.cluster.observation import (
@@ -13,6 +13,7 @@ from quorumshift.domain.cluster.observation import (
     RaftView,
     Task,
 )
+from quorumshift.domain.cluster.server_state import ServerState
 
 
 def cluster(
@@ -23,6 +24,7 @@ def cluster(
     at: float = 1000.0,
     membership: MemberListSource = MemberListSource.CONFIRMED,
     leader: str | None = None,
+    servers: Mapping[str, ServerState] | None = None,
 ) -> ClusterObservation:
     """Build an observation with a task at each ``blue`` and ``green`` address.
 
@@ -43,5 +45,6 @@ def cluster(
             for address in members
             if address not in down
         },
+        servers=servers or {},
     )
     return build_cluster_observation(at=at, tasks=tasks, desired=len(blue) or len(green), view=view)

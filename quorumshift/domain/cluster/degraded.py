@@ -24,6 +24,7 @@ from quorumshift.domain.cluster.health import (
 )
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.server_problems import warn_of_refused_writes
 
 _FULL_DATABASE_SECTION = "recovery#the-database-is-full"
 FULL_DATABASE_MANUAL = f"quorumshift manual {_FULL_DATABASE_SECTION}"
@@ -128,7 +129,9 @@ def suggest_override(text: str, cluster: ClusterObservation | None, policy: Poli
 
 
 def explain_rejected_writes(cluster: ClusterObservation) -> str:
-    """Return which alarm blocks writes and what to do next, or an empty string if none does."""
+    """Return what blocks writes and what to do next, or an empty string if nothing does."""
+    if warnings := warn_of_refused_writes(cluster):
+        return f"{warnings[0].cause}. Next, {warnings[0].fix}."
     if find_alarm_kinds(cluster) != {AlarmKind.NO_SPACE}:
         return " ".join(describe_server_alarms(cluster))  # each description has its own remedy
     return (

@@ -166,6 +166,8 @@ def why_member_unhealthy(node: Node, leader: Node, voters: Sequence[Node], polic
         return "is being stopped by AWS"
     if node.refused_snapshot:
         return REFUSED_SNAPSHOT
+    if node.server.stuck:
+        return node.server.stuck.complaint
     if report is None:
         # ``other_cluster`` is the complaint about a node that answered for a different cluster.
         return node.other_cluster or "did not respond"

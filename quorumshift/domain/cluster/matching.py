@@ -31,6 +31,7 @@ from quorumshift.domain.cluster.observation import (
     Task,
 )
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.server_state import ServerState
 from quorumshift.domain.cluster.state import find_lost_quorum
 from quorumshift.domain.cluster.unfinished_restore import UnfinishedRestore
 from quorumshift.domain.text import and_list
@@ -214,6 +215,7 @@ def _build_node(
         stopping=stopping,
         instance=task.instance if task else "",
         refused_snapshot=member is not None and address in view.refused_snapshot,
+        server=view.servers.get(address, ServerState()),
     )
 
 

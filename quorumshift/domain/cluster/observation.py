@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from quorumshift.domain.cluster.server_state import ServerState
 from quorumshift.domain.cluster.storage import NodeData, StorageChange
 from quorumshift.domain.cluster.unfinished_restore import UnfinishedRestore
 from quorumshift.domain.serialization import OPTIONAL, once_stored_as, stored_as
@@ -181,6 +182,8 @@ class RaftView:
     """The restore that a member list records, if any."""
     refused_snapshot: tuple[str, ...] = ()
     """The addresses of the nodes that have refused a peer's snapshot, with or without a report."""
+    servers: Mapping[str, ServerState] = field(default_factory=dict)
+    """What each address reports about its server, with or without a report."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -274,6 +277,8 @@ class Node:
     refused_snapshot: bool = field(default=False, metadata=OPTIONAL)
     """Whether it's a member that can't catch up, because the leader's snapshot doesn't load or
     loads with a different checksum."""
+    server: ServerState = field(default=ServerState(), metadata=OPTIONAL)
+    """Whether a team's own server has crashed, or is full, halted or stuck."""
 
     @property
     def knows_leader(self) -> bool:

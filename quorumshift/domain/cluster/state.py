@@ -69,6 +69,21 @@ def find_lost_quorum(cluster: ClusterObservation) -> LostQuorum | None:
     confirmed = cluster.membership is MemberListSource.CONFIRMED or cluster.declared
     if not voters or confirmed or len(answering) >= quorum(len(voters)):
         return None
+    return classify_voters(voters)
+
+
+def may_wait_forever(cluster: ClusterObservation) -> bool:
+    """Whether the voters may respond without ever holding an election. A restarted server waits
+    until it knows that no recovery has replaced its cluster, and stops if one has."""
+    voters = [node for node in cluster.voters if node.report]
+    is_supervised = any(node.server.package or node.server.restarts for node in voters)
+    has_leader = not cluster.membership_unknown or any(node.knows_leader for node in voters)
+    return is_supervised and not has_leader
+
+
+def classify_voters(voters: Sequence[Node]) -> LostQuorum:
+    """Group the voters by whether they responded, and whether they still have a task."""
+    answering = [node for node in voters if node.report]
     silent_voters = [node for node in voters if not node.report]
     return LostQuorum(
         quorum=quorum(len(voters)),
@@ -137,7 +152,7 @@ class ClusterState:
     is whether the request that replaces it was."""
     veto: str = field(default="", metadata=stored_as("unmarkedUpgrade"))
     """Why green must not have the votes: its upgrade skips a minor version or had to be marked
-    irreversible, or it fails its clients."""
+    irreversible, or it has crashed, or it fails its clients."""
     watch_seconds: int = 0
     """How long blue must stay once green has the votes, so that an alarm can still fire."""
     warnings: tuple[ClusterWarning, ...] = ()

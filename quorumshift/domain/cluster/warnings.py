@@ -1,7 +1,7 @@
 """Finds the problems that will cause an outage later, while the cluster still works.
 
 In both modes, ``status`` shows them, and the periodic reconciler sends each one once a day.
-``NO_CHECKSUMS`` is sent only once, because nothing gets worse while it lasts.
+``NO_CHECKSUMS`` and ``CRASHED`` are sent only once, because nothing gets worse while they last.
 """
 
 from collections.abc import Iterable
@@ -10,6 +10,8 @@ from dataclasses import dataclass
 from quorumshift.domain.cluster.observation import ClusterObservation
 
 NO_CHECKSUMS = "no-checksums"
+CRASHED = "crashed"
+HALTED = "halted"
 UNCOMPARED = "the server has no checksums, so nothing would show that the new tasks lack data"
 _WARNING_PERCENTS = (80, 90, 95)
 """Each of these sends a new alert. The first leaves time for a deployment."""
@@ -30,6 +32,11 @@ class ClusterWarning:
     """What was observed."""
     fix: str
     """What the operator should do."""
+
+    @property
+    def is_sent_once(self) -> bool:
+        """Whether the operator gets no daily reminder."""
+        return self.code.startswith((NO_CHECKSUMS, CRASHED))
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,6 +16,7 @@ from quorumshift.domain.cluster.degraded import suggest_override
 from quorumshift.domain.cluster.health import Decision, Verdict
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.server_problems import explain_failed_green_server
 from quorumshift.domain.deployment.alarm_versions import add_version_clause, list_triggered_alarms
 from quorumshift.domain.deployment.analysis import METRICS, Analysis
 from quorumshift.domain.deployment.approval import (
@@ -269,6 +270,22 @@ def find_version_fault(observation: DeploymentObservation) -> DeploymentAssessme
     )
 
 
+def explain_server_fault(deployment: Deployment, cluster: ClusterObservation | None) -> str:
+    """Return why a green server that has crashed or halted fails the deployment, or an empty
+    string. It never fails a rollback, which may be the only way out of a worse version."""
+    # The metadata doesn't mark a rollback that accepts data loss as one.
+    may_be_rollback = deployment.is_urgent and deployment.accepts_data_loss
+    if cluster is None or deployment.is_rollback or deployment.ignores_alarms or may_be_rollback:
+        return ""
+    return explain_failed_green_server(cluster)
+
+
+def describe_failed_server(cause: str) -> DeploymentAssessment:
+    """Build the decision to stop for a new server that has crashed or halted."""
+    advice = "Read that task's logs, then fix the cause and deploy again."
+    return DeploymentAssessment(DeploymentDecision.DANGER, "VoterCrashed", cause, advice)
+
+
 def _find_reason_to_stop(
     observation: DeploymentObservation, policy: Policy
 ) -> DeploymentAssessment | None:
@@ -279,6 +296,8 @@ def _find_reason_to_stop(
     desired = observation.cluster.desired if observation.cluster else 0
     if len(observation.failures) >= failure_limit(desired):
         return _describe_task_failures(observation)
+    if why := explain_server_fault(observation.deployment, observation.cluster):
+        return describe_failed_server(why)
     problems = {problem.key: problem for problem in observation.ongoing_problems}
     for check in observation.checks:
         problem = problems.get(f"check {check.name}")

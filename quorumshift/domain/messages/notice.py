@@ -14,7 +14,7 @@ from quorumshift.domain.cluster.replacement import (
     REPLACEMENT_TIMEOUT_SECONDS as LONGEST_REPLACEMENT,
 )
 from quorumshift.domain.cluster.state import LostQuorum, format_log_position
-from quorumshift.domain.cluster.warnings import ClusterWarning
+from quorumshift.domain.cluster.warnings import HALTED, ClusterWarning
 from quorumshift.domain.deployment.approval import (
     HANDOVER,
     HANDOVER_APPROVAL_MINUTES,
@@ -356,7 +356,9 @@ def build_snapshot_failure_notice(service: Sender, cause: str) -> Notification:
 def build_warning_notice(service: Sender, warning: ClusterWarning) -> Notification:
     """Report a problem that will cause an outage unless the operator fixes it."""
     text = f"{warning.cause}.\n\nNext: {warning.fix}."
-    headline = Headline(Event.AT_RISK, warning.title)
+    # A halt is an outage. But a guard would resolve that alert at once, since the voters are fine.
+    pages = warning.code.startswith(HALTED) and not isinstance(service, GuardSender)
+    headline = Headline(Event.UNHEALTHY if pages else Event.AT_RISK, warning.title)
     return compose_notification(service, headline, _build_minimal_state(), text, (STATUS,))
 
 
@@ -439,11 +441,14 @@ def describe_voters(lost: LostQuorum) -> Iterator[str]:
     for node in lost.answering:
         longest = " (the longest known log)" if _has_same_log_end(node, lost.answering[0]) else ""
         yield f"{node.address} responded, and its log ends at {format_log_position(node)}{longest}"
-    for node in lost.unreachable:
-        state = "is running" if node.ready or node.stopping else "is not ready"
-        yield f"{node.address} did not respond, and its task {state}"
-    for node in lost.gone:
-        yield f"{node.address} is gone: its task stopped and its disk was deleted"
+    for node in (*lost.unreachable, *lost.gone):
+        if node.server.stuck:
+            yield f"{node.address} {node.server.stuck.complaint}"
+        elif node in lost.gone:
+            yield f"{node.address} is gone: its task stopped and its disk was deleted"
+        else:
+            state = "is running" if node.ready or node.stopping else "is not ready"
+            yield f"{node.address} did not respond, and its task {state}"
 
 
 def _has_same_log_end(node: Node, longest: Node) -> bool:

@@ -12,7 +12,7 @@ from quorumshift.domain.cluster.degraded import (
 from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.cluster.state import find_lost_quorum
+from quorumshift.domain.cluster.state import find_lost_quorum, may_wait_forever
 from quorumshift.domain.handover.bad_copies import KEEP_THE_LEADER, find_refusing_learner
 from quorumshift.domain.handover.degraded import lacks_old_nodes
 from quorumshift.domain.handover.goal import goal_for
@@ -28,13 +28,18 @@ def recommend_repair(
     nothing if no command would help."""
     if find_lost_quorum(cluster):
         return RECOVER_ADVICE
+    if may_wait_forever(cluster):
+        return f"if no leader is elected within a minute, {RECOVER_ADVICE}"
     if cluster.membership_unknown or evaluate_health(cluster, policy).leader is None:
         return ""
     if find_refusing_learner(cluster):
         return KEEP_THE_LEADER
-    # A voter is hung if its task runs but it doesn't respond, not even for another cluster.
+    # A voter is hung if its task runs but it doesn't respond, not even for another cluster. A stuck
+    # one ends its own task.
     hung = [
-        node for node in cluster.voters if node.task and not (node.report or node.other_cluster)
+        node
+        for node in cluster.voters
+        if node.task and not (node.report or node.other_cluster or node.server.stuck)
     ]
     if len(hung) > 1:  # `replace` would time out, because no task can join while another one hangs
         return (

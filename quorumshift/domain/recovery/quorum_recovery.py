@@ -9,17 +9,20 @@ without a leader.
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.state import (
     LostQuorum,
+    classify_voters,
     find_lost_quorum,
     format_log_position,
     has_longer_log,
+    may_wait_forever,
 )
 from quorumshift.domain.cluster.unfinished_restore import UnfinishedRestore
+from quorumshift.domain.serialization import OPTIONAL
 from quorumshift.domain.snapshots.occasions import (
     ListedSnapshot,
     describe_lost_writes,
@@ -71,7 +74,8 @@ class RecoveryPlan:
     costs: tuple[str, ...] = ()
     """What may be lost, a sentence each."""
     starting: bool = False
-    """Whether it waits only for tasks that may just be starting."""
+    """Whether the plan may change within moments, because tasks are starting or voters may be
+    holding an election."""
     snapshot: SavedSnapshot | None = None
     """What ``RESTORE`` begins with."""
     all_lost: bool = False
@@ -88,6 +92,12 @@ class RecoveryPlan:
     """An earlier restore that is still running, or was interrupted."""
     needs_choice: bool = False
     """For ``WAIT``: whether the snapshot was refused, so that the operator may choose another."""
+    retires: tuple[str, ...] = field(default=(), metadata=OPTIONAL)
+    """The addresses of the stuck nodes that first give up their cluster."""
+    skips: int = field(default=0, metadata=OPTIONAL)
+    """The index of the halting command that ``RESTART`` leaves out, or 0."""
+    loads_bad_snapshot: bool = field(default=False, metadata=OPTIONAL)
+    """Whether ``RESTART`` has a stuck node load its own snapshot, despite the wrong checksum."""
 
     @property
     def confirmation_key(self) -> str:
@@ -97,6 +107,8 @@ class RecoveryPlan:
             return f"bootstrap-{self.record_version}"
         if self.snapshot and self.overwrites:
             return f"overwrite-{self.snapshot.location}"
+        if self.skips:
+            return f"{self.raft_id}-without-{self.skips}"
         return self.snapshot.location if self.snapshot else self.raft_id
 
 
@@ -176,6 +188,8 @@ def plan_recovery(
             RecoveryDecision.BY_HAND, _explain_unknown_membership(cluster), all_lost=True
         )
     lost = find_lost_quorum(cluster)
+    if lost is None and data is not None and may_wait_forever(cluster):
+        return replace(_plan_restart(classify_voters(cluster.voters), cluster, data), starting=True)
     if lost is None:
         answering = sum(node.report is not None for node in cluster.voters)
         text = f"The cluster has a quorum: {answering} of {len(cluster.voters)} voters responded."
@@ -191,6 +205,14 @@ def plan_recovery(
         return RecoveryPlan(
             RecoveryDecision.BY_HAND, _explain_all_voters_lost(), lost, all_lost=True
         )
+    return _plan_restart(lost, cluster, data)
+
+
+def _plan_restart(
+    lost: LostQuorum, cluster: ClusterObservation, data: Mapping[str, bool | None] | None
+) -> RecoveryPlan:
+    """Plan to restart the responding voter with the longest log, unless another task may have a
+    longer one."""
     external_voters = [node.address for node in lost.answering if not (node.task or node.stopping)]
     if external_voters:
         text = (
@@ -270,7 +292,7 @@ def plan_restore(
         )
         if may_be_working:
             return replace(plan, reason=f"{text} Do not stop {pronoun}.")
-        advice = _advise_stopping([*holders, *unreachable])
+        advice = advise_stopping([*holders, *unreachable])
         text = f"{text} {_WHY_DATA_IS_UNREACHABLE} {advice}"
         return replace(plan, decision=RecoveryDecision.WAIT, reason=text)
     if snapshot is None or not candidates:
@@ -282,7 +304,7 @@ def plan_restore(
             "is left."
         )
         if not may_be_working:
-            text = f"{text} {_advise_stopping(unreachable)}"
+            text = f"{text} {advise_stopping(unreachable)}"
         return replace(plan, decision=RecoveryDecision.WAIT, reason=text, starting=True)
     chosen = candidates[0].address
     text = (
@@ -291,7 +313,7 @@ def plan_restore(
         f"{chosen} can start a new cluster from this snapshot. The other tasks will then join one "
         "at a time."
     )
-    costs = (f"{describe_lost_writes(snapshot)} will be permanently lost.",)
+    costs = (f"{describe_lost_writes(snapshot)} will be permanently lost.", *plan.costs)
     return replace(
         plan,
         decision=RecoveryDecision.RESTORE,
@@ -334,13 +356,16 @@ def _describe_restart_losses(
     lost: LostQuorum, survivor: Node, cluster: ClusterObservation
 ) -> tuple[str, ...]:
     """Return a sentence for each loss of data that restarting ``survivor`` alone may cause."""
-    lost_voters = and_list([node.address for node in (*lost.gone, *lost.unreachable)])
-    costs = [
-        f"Writes that reached only {lost_voters} will be permanently lost. {survivor.address} has "
-        f"everything up to {format_log_position(survivor)}. "
-        "Usually only the last writes before the outage are "
-        "missing, but the exact number is unknown."
+    lost_voters = [
+        node.address for node in (*lost.gone, *lost.unreachable) if not node.server.stuck
     ]
+    costs = []
+    if lost_voters:
+        costs.append(
+            f"Writes that reached only {and_list(lost_voters)} will be permanently lost. "
+            f"{survivor.address} has everything up to {format_log_position(survivor)}. Usually "
+            "only the last writes before the outage are missing, but the exact number is unknown."
+        )
     rejoining = [node for node in lost.answering if node is not survivor]
     longest = lost.answering[0]
     if has_longer_log(longest, survivor):
@@ -368,11 +393,11 @@ def _explain_quorum_may_return(nodes: Sequence[Node]) -> str:
     return (
         f"The quorum may be intact, or may recover without data loss: {_list_addresses(nodes)} "
         f"{'is' if len(nodes) == 1 else 'are'} still running but not responding. "
-        f"{_advise_stopping(nodes)}"
+        f"{advise_stopping(nodes)}"
     )
 
 
-def _advise_stopping(nodes: Sequence[Node]) -> str:
+def advise_stopping(nodes: Sequence[Node]) -> str:
     """Say how to get past tasks that may have data, and whose servers don't respond."""
     tasks = [f"task {node.task}" for node in nodes if node.task]
     it, its = ("it", "its") if len(tasks or nodes) == 1 else ("they", "their")

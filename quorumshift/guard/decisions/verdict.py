@@ -20,9 +20,11 @@ The guard doesn't treat the following as evidence of a bad version:
 
 from collections.abc import Iterator
 
+from quorumshift.domain.cluster.server_problems import explain_failed_server
 from quorumshift.domain.deployment.poll import (
     DeploymentAssessment,
     DeploymentDecision,
+    describe_failed_server,
     failure_limit,
     find_version_fault,
 )
@@ -64,7 +66,7 @@ ELECTION_LIMIT = 3
 """This many elections during one node's replacement or bake fail the deployment."""
 SETBACK_LIMIT = 2
 """This many restarts of the bake fail the deployment. A server that restarts inside its task leaves
-no stopped task, so this is the only sign of it."""
+no stopped task, so this is the only sign of it unless it reports ``restarts``."""
 _LOADING_SECONDS = 120.0
 """How long a node counts as loading after its last progress. Applying a snapshot can take a
 while."""
@@ -211,6 +213,9 @@ def _find_new_node_faults(
             milestone = "became ready" if analysis.observation.declared else "became a voter"
             cause = f"a new task{where} stopped after it {milestone}: {failure.reason}{code}"
             yield build_fault("VoterCrashed", cause, _READ_LOG)
+    is_rollback = record.rolls_back or record.ignores_alarms_and_freeze
+    if not is_rollback and (why := explain_failed_server(new_nodes(observation, record, history))):
+        yield describe_failed_server(why)
     for node in new_nodes(observation, record, history):
         period = history.unhealthy_periods.get(str(node.task))
         if period and period.seconds >= analysis.policy.settle_deadline_seconds:

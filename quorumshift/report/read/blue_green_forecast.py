@@ -13,6 +13,7 @@ from quorumshift.domain.cluster.degraded import (
 )
 from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
+from quorumshift.domain.cluster.server_problems import why_old_leader_refuses
 from quorumshift.domain.cluster.state import ClusterState, parse_cluster_state
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.handover.steps import PlanDecision
@@ -114,7 +115,8 @@ def find_previous_revision(service: LiveService) -> str:
 
 
 def is_repair(service: LiveService, request: Request) -> bool:
-    return False
+    is_own_code = service.wiring.server_kind.is_own_code
+    return is_own_code and bool(why_old_leader_refuses(service.look().cluster))
 
 
 def excuse_degraded_alarms(

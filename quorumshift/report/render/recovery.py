@@ -11,8 +11,11 @@ def format_recovery_page(plan: RecoveryPlan) -> str:
     lines = []
     if plan.lost:
         lost = plan.lost
+        problem = (
+            "There is no leader" if len(lost.answering) >= lost.quorum else "The quorum is lost"
+        )
         lines += [
-            f"The quorum is lost: {len(lost.answering)} of {lost.voters} voters responded "
+            f"{problem}: {len(lost.answering)} of {lost.voters} voters responded "
             f"({lost.quorum} required).",
             *(f"  {line}" for line in describe_voters(lost)),
             "",

@@ -16,7 +16,7 @@ from __future__ import annotations
 import http.client
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any
 from urllib.parse import quote
 
@@ -44,6 +44,7 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.policy import Capabilities
+from quorumshift.domain.cluster.server_state import ServerState
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.changes import (
     CHECK_LOG_ADVICE,
@@ -56,6 +57,7 @@ from quorumshift.servers.changes import (
 from quorumshift.servers.http import KIND
 from quorumshift.servers.http.checksums import Checksum
 from quorumshift.servers.http.hold import read_hold
+from quorumshift.servers.http.server_state import read_server_state
 from quorumshift.servers.replaced_members import split_off_replaced_members
 from quorumshift.servers.statuses import (
     NodeStatus,
@@ -138,7 +140,9 @@ class HttpRaft(HttpMembershipClient):
             for address, answer in zip(asked, answers, strict=True)
             if answer.refused_snapshot
         )
-        return replace(view, restore=view.restore or finishing_restore, refused_snapshot=refusing)
+        servers = {address: answer.server for address, answer in zip(asked, answers, strict=True)}
+        restore = view.restore or finishing_restore
+        return replace(view, restore=restore, refused_snapshot=refusing, servers=servers)
 
     def _describe_cluster(
         self, statuses: list[HttpStatus], unreachable: list[UnreachableReason], deadline: Deadline
@@ -305,12 +309,18 @@ class HttpRaft(HttpMembershipClient):
         """Request and parse the status. Raises ``NotSent``, ``NoReply`` and ``ValueError``."""
         response = self._call("GET", address, STATUS, {}, seconds)
         refused_snapshot = response.body.get("refusedSnapshot") is True
+        server = read_server_state(response.body)
+        if server.stuck:
+            return UnreachableReason(f"{address} {server.stuck.complaint}", server=server)
         if refused_snapshot and not (response.ok and response.body.get("members")):
-            return UnreachableReason(f"{address} {REFUSED_SNAPSHOT}", refused_snapshot=True)
+            why = f"{address} {REFUSED_SNAPSHOT}"
+            return UnreachableReason(why, refused_snapshot=True, server=server)
         if not response.ok:
             refuses = response.status in (*STRANGERS, *UNKNOWN_CALLS)
             return UnreachableReason(
-                f"{address} returned {response}", refused=response.status if refuses else 0
+                f"{address} returned {response}",
+                refused=response.status if refuses else 0,
+                server=server,
             )
         return read_status(address, response.body)
 
@@ -406,6 +416,7 @@ class HttpStatus(NodeStatus):
     checksum: Checksum | None = None
     can_hold: bool = False
     refused_snapshot: bool = False
+    server: ServerState = field(default_factory=ServerState)
 
 
 def read_status(address: str, body: Mapping[str, Any]) -> HttpStatus:
@@ -455,6 +466,7 @@ def read_status(address: str, body: Mapping[str, Any]) -> HttpStatus:
         _checksum(body["checksum"]) if "checksum" in body else None,
         can_hold="hold" in body,
         refused_snapshot=body.get("refusedSnapshot") is True,
+        server=read_server_state(body),
         restore=read_hold(body.get("hold"), address, report),
     )
 

@@ -23,7 +23,8 @@ from quorumshift.domain.snapshots.restore_test import (
     parse_checksums,
 )
 from quorumshift.ports.raft import SnapshotSource
-from quorumshift.servers.http.control import STRANGERS, TOKEN, UNKNOWN_CALLS
+from quorumshift.servers.http.control import STATUS, STRANGERS, TOKEN, UNKNOWN_CALLS
+from quorumshift.servers.http.server_state import read_server_state
 
 TEST_RESTORE = "/raft/test-restore"
 _PROBE_SECONDS = 10.0
@@ -68,6 +69,18 @@ class HttpRestoreTester:
             return _TOO_LARGE
         if refusal := self.probe(address):
             return refusal
+        restarts = self._count_restarts(address)
+        reply = self._send(address, pieces, seconds, size)
+        # A supervisor brings the port back at once, so only its count shows the crash.
+        if reply.status is RestoreStatus.UNAVAILABLE and restarts is not None:
+            return (
+                _report_crash(address) if (self._count_restarts(address) or 0) > restarts else reply
+            )
+        return reply
+
+    def _send(
+        self, address: str, pieces: Iterable[bytes], seconds: float, size: int | None
+    ) -> RestoreReply:
         original: dict[str, str] = {}
         try:
             upload = http.Upload(size, _forward(pieces, original))
@@ -77,14 +90,23 @@ class HttpRestoreTester:
         except (CallFailed, QuorumshiftError) as error:
             is_disconnect = isinstance(error, NoReply) and not isinstance(error, TimedOut)
             if is_disconnect and self._is_gone(address):
-                problem = f"{address} stopped while it loaded the snapshot"
-                return RestoreReply(RestoreStatus.CRASHED, problem)
+                return _report_crash(address)
             return _report_unavailable(address, error)
         return replace(_parse_reply(address, status, body), original=original)
 
     def test_copy(self, source: str, address: str, seconds: float) -> RestoreReply:
         """See ``ports.raft.RestoreTester``."""
         return self.test(address, self._snapshots.snapshot(source, seconds), seconds)
+
+    def _count_restarts(self, address: str) -> int | None:
+        try:
+            security = self._access.security
+            response = http.post(
+                address, self._port, STATUS, {}, _PROBE_SECONDS, security, "GET", strict=False
+            )
+        except CallFailed, QuorumshiftError:
+            return None
+        return read_server_state(response.body).restarts
 
     def _is_gone(self, address: str) -> bool:
         try:
@@ -150,6 +172,10 @@ def _parse_refusal(address: str, status: int, body: dict[str, object]) -> Restor
         )
     advice = f". {TOKEN}" if status in STRANGERS else ""
     return _report_unavailable(address, f"it returned {status}{advice}")
+
+
+def _report_crash(address: str) -> RestoreReply:
+    return RestoreReply(RestoreStatus.CRASHED, f"{address} stopped while it loaded the snapshot")
 
 
 def _report_unavailable(address: str, why: object) -> RestoreReply:

@@ -8,6 +8,7 @@ from http.client import HTTPResponse
 from quorumshift.adapters import http
 from quorumshift.adapters.access import Access
 from quorumshift.adapters.connection import CONNECT_SECONDS, NoReply
+from quorumshift.domain.cluster.server_state import ServerState
 from quorumshift.domain.errors import SnapshotFailed
 from quorumshift.domain.snapshots.integrity import SnapshotHash
 from quorumshift.domain.snapshots.restore_test import Checksums, SnapshotHeader, parse_checksums
@@ -31,9 +32,10 @@ class HttpSnapshots:
     def snapshot(self, address: str, seconds: float) -> Iterator[bytes]:
         """See ``ports.SnapshotSource``."""
         with translate_download_errors(address, seconds):
-            report = self._raft.observe([address]).reports.get(address)
-            if report is None:
+            view = self._raft.observe([address])
+            if (report := view.reports.get(address)) is None:
                 raise NoReply("the node did not return its status")
+            applied = view.servers.get(address, ServerState()).count_applied(report.applied_index)
             trailer = SnapshotHash()
             with http.request(
                 address,
@@ -46,7 +48,7 @@ class HttpSnapshots:
                 connect_seconds=CONNECT_SECONDS,
                 stall_seconds=_STALL_SECONDS,
             ) as response:
-                if fault := _find_fault(response, report.applied_index):
+                if fault := _find_fault(response, applied):
                     raise SnapshotFailed(f"no snapshot was saved: {address} {fault}")
                 if checksums := _read_checksums(response):
                     yield SnapshotHeader.of(checksums)

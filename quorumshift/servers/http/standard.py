@@ -41,10 +41,23 @@ class StandardRaft(HttpRaft):
             return replace(result, lacking=tuple(lacking))
         if unread:
             return compare_checksums({}, unread)
+        # A halted node computes no checksum, and waiting for one would block the fix's deployment.
+        halted = {one.address: one.server.halted_at for one in statuses if one.server.halted_at}
+        running = [address for address in addresses if address not in halted]
+        if halted and len(running) < 2:
+            why = f"{and_list(list(halted))} halted before log entry {max(halted.values())}"
+            return replace(build_unsupported_comparison(why), lacking=tuple(halted))
         if problem := self._request_checksums(statuses):
             return build_unknown_comparison(problem)
         # An earlier result would miss any damage since then.
         earlier = max(status.checksum.index for status in statuses if status.checksum)
+        result = self._await_checksums(running, earlier, deadline)
+        return replace(result, lacking=(*result.lacking, *halted))
+
+    def _await_checksums(
+        self, addresses: Sequence[str], earlier: int, deadline: Deadline
+    ) -> Comparison:
+        """Compare the checksums of an entry after the index ``earlier``."""
         while True:
             statuses, unread = self._read_statuses(addresses)
             checksums: dict[str, Checksum] = {}

@@ -21,6 +21,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import MemberListSource, RaftRole
 from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
+from quorumshift.domain.cluster.server_state import ServerState
 from quorumshift.domain.deployment.progress import Alarm, TaskFailure
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Phase, Rule
@@ -279,6 +280,20 @@ def test_firing_alarm_fails_the_deployment_unless_it_is_past_rollback():
     assert describe_fault() == ""
     assert describe_fault(ALARM).startswith("AlarmRang")
     assert describe_fault(ALARM, "new1 new1 new1", build_record(final=True)) == ""
+
+
+@pytest.mark.parametrize("server", [ServerState(restarts=1), ServerState(halted_at=9)], ids=str)
+def test_a_server_that_fails_inside_a_new_task_fails_anything_but_a_rollback(server):
+    fails = {"server": server}
+    assert describe_fault(n2=fails).startswith("VoterCrashed: the new task")
+    assert "`quorumshift logs " in describe_fault(n2=fails)
+    assert describe_fault(n0=fails) == ""
+    for rollback in (
+        RESTORING,
+        {"ignores_alarms_and_freeze": True},
+        {"status": RecordStatus.ROLLING_BACK},
+    ):
+        assert describe_fault(known=build_record(**rollback), n2=fails) == ""
 
 
 def test_a_fault_may_have_no_advice():

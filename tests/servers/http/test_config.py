@@ -135,4 +135,5 @@ def test_contract_is_valid_openapi_and_lists_exactly_the_adapters_requests() -> 
         ("post", "/raft/test-restore"),
         ("put", HOLD),
         *(("post", path) for path in ("/member", "/bootstrap", "/restart-alone", "/restore")),
+        ("post", "/retire"),
     }

@@ -42,6 +42,8 @@ def fails(stage):
 NO_ENDPOINT, BUSY, NO_ROOM, HANGS_UP = (404, {}), (409, {}), (413, {}), (0, {})
 CRASHES = (0, {"answers": False})
 """After the upload, the node hangs up on every request."""
+RESTARTS = (0, {"restarts": True})
+"""The upload crashes the server, and its supervisor restarts it at once."""
 
 
 @contextlib.contextmanager
@@ -64,6 +66,12 @@ def node(reply):
                     self.send_response(status)
                     self.end_headers()
                     self.wfile.write(json.dumps(document).encode())
+
+        def do_GET(self):
+            self.send_response(503)
+            self.end_headers()
+            restarts = 2 + len(uploads) * (reply is RESTARTS)
+            self.wfile.write(json.dumps({"error": "waiting", "restarts": restarts}).encode())
 
         def log_message(self, *_):
             pass
@@ -172,11 +180,12 @@ def test_no_voter_is_given_a_backup_that_does_not_load():
     assert (verdict.passed, old_uploads) == (False, [])
 
 
-def test_a_crash_stops_any_release_that_is_not_urgent():
-    verdict, _ = run(CRASHES, is_required=False)
+@pytest.mark.parametrize("crash", [CRASHES, RESTARTS], ids=["task ends", "restarted in place"])
+def test_a_crash_stops_any_release_that_is_not_urgent(crash):
+    verdict, _ = run(crash, is_required=False)
     assert not verdict.passed
     assert "stopped while it loaded the snapshot" in verdict.reason
-    assert run(CRASHES, is_urgent=True)[0].passed
+    assert run(crash, is_urgent=True)[0].passed
 
 
 @pytest.mark.parametrize(
@@ -188,6 +197,8 @@ def test_a_crash_stops_any_release_that_is_not_urgent():
         (restores(LOSSY), True),
         (fails("load"), True),
         (CRASHES, True),
+        (RESTARTS, True),
+        (HANGS_UP, False),
     ],
 )
 def test_a_cluster_is_not_discarded_in_favour_of_a_lossy_snapshot(reply, is_refused):

@@ -75,8 +75,8 @@ def add_to(command: Any) -> None:
     command.add_argument(
         "--accept-data-loss",
         action="store_true",
-        help="replace the data of your own Raft server even if its safety snapshot doesn't restore "
-        "correctly, so that you can't fully undo the restore",
+        help="for your own Raft server, give up writes that only a stuck node may have, or replace "
+        "the data even if its safety snapshot doesn't restore correctly",
     )
     add_options(command)
     command.set_defaults(run=run)
