@@ -2,7 +2,6 @@ package quorumshift
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -10,7 +9,6 @@ import (
 	"uuid"
 
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
 type restartRequest struct {
@@ -158,7 +156,7 @@ func (n *node) finishLoneRestart(data *storage) error {
 		return err
 	}
 	term, err := data.entries.GetUint64([]byte("CurrentTerm"))
-	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
+	if err != nil {
 		return err
 	}
 	changes, err := data.blankCommands(restart.Skip, last)

@@ -2,21 +2,18 @@ package quorumshift
 
 import (
 	"errors"
-	"fmt"
-	"path/filepath"
+	"math"
 	"sync"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-	"go.etcd.io/bbolt"
 )
 
 const (
 	cachedEntries = 1024
 	cachedBytes   = 4 << 20
 
-	// largeEntryBytes is the size from which the library gets an entry without its data.
+	// largeEntryBytes is the size above which the library gets an entry without its data.
 	largeEntryBytes = 4 << 10
 	strippedEntry   = "stripped"
 )
@@ -24,7 +21,7 @@ const (
 // entryStore is the log and the vote on disk, with the latest entries in memory. The library's own cache
 // counts only entries, so large ones would fill the memory.
 type entryStore struct {
-	*raftboltdb.BoltStore
+	database
 
 	lock   sync.RWMutex
 	recent []*raft.Log // consecutive entries
@@ -33,24 +30,11 @@ type entryStore struct {
 	hidesFirst atomic.Bool // see dropFirstEntry
 }
 
-func openEntries(folder string) (*entryStore, error) {
-	store, err := raftboltdb.New(raftboltdb.Options{
-		Path:                    filepath.Join(folder, "log.db"),
-		MsgpackUseNewTimeFormat: true,
-		NoSync:                  true, // see supervisor
-		BoltOptions:             &bbolt.Options{NoSync: true, NoGrowSync: true, NoFreelistSync: true, NoStatistics: true},
-	})
-	if err != nil {
-		return nil, fmt.Errorf("cannot open the log: %w", err)
-	}
-	return &entryStore{BoltStore: store}, nil
-}
-
 func (s *entryStore) StoreLog(entry *raft.Log) error { return s.StoreLogs([]*raft.Log{entry}) }
 
 // StoreLogs stores all of the entries or none.
 func (s *entryStore) StoreLogs(entries []*raft.Log) error {
-	if err := s.BoltStore.StoreLogs(entries); err != nil {
+	if err := s.put(entries); err != nil {
 		return err
 	}
 	s.lock.Lock()
@@ -75,7 +59,7 @@ func (s *entryStore) DeleteRange(from, to uint64) error {
 		s.recent, s.bytes = nil, 0
 	}
 	s.lock.Unlock()
-	return s.BoltStore.DeleteRange(from, to)
+	return s.deleteRange(from, to)
 }
 
 func (s *entryStore) readCached(index uint64, entry *raft.Log) bool {
@@ -94,7 +78,7 @@ func (s *entryStore) read(index uint64) (*raft.Log, error) {
 	if s.readCached(index, entry) {
 		return entry, nil
 	}
-	return entry, s.BoltStore.GetLog(index, entry)
+	return entry, s.get(index, entry, math.MaxInt)
 }
 
 // GetLog is the library's way to read. It reads up to 64 entries for each peer and queues 8,192 for the state
@@ -106,11 +90,7 @@ func (s *entryStore) GetLog(index uint64, entry *raft.Log) error {
 	if s.readCached(index, entry) {
 		return nil
 	}
-	err := s.BoltStore.GetLog(index, entry)
-	if err == nil && entry.Type == raft.LogCommand && len(entry.Data) >= largeEntryBytes {
-		entry.Data, entry.Extensions = nil, []byte(strippedEntry)
-	}
-	return err
+	return s.get(index, entry, largeEntryBytes)
 }
 
 // complete returns an entry from GetLog with its data.

@@ -125,7 +125,7 @@ func (m *member) takesPart() bool { return !m.log.paused.Load() && m.stream.isCo
 func (m *member) limitLog() {
 	if m.log.member.Load() == m { // otherwise, start hasn't returned yet
 		settings := m.raft.ReloadableConfig()
-		settings.TrailingLogs = m.countRetainedEntries()
+		settings.TrailingLogs = m.entries.countLatest(retainedLogBytes)
 		_ = m.raft.ReloadConfig(settings)
 	}
 }

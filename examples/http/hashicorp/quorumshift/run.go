@@ -7,7 +7,7 @@
 // Raft library with its log and state.
 //
 //	the processes          supervisor.go, standin.go, counters.go
-//	what is on disk        record.go, storage.go, entries.go, snapshots.go
+//	what is on disk        record.go, storage.go, entries.go, database.go, snapshots.go
 //	after a crash          replay.go, resume.go, stuck.go
 //	memory and disk space  limits.go, memory.go, body.go
 //

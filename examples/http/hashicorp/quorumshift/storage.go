@@ -13,9 +13,6 @@ import (
 // catches up from these entries, and so doesn't depend on a snapshot from the version that failed.
 const retainedLogBytes = 32 << 20
 
-// entryOverhead is roughly the space that an entry needs in addition to its data.
-const entryOverhead = 200
-
 // storage is a member's data, which survives a crash and /restart-alone.
 type storage struct {
 	folder    string
@@ -53,9 +50,11 @@ func (n *node) openStorage(folder string) (_ *storage, err error) {
 		return nil, err
 	}
 	stored.judgeLastCrash()
-	if s.entries, err = openEntries(folder); err != nil {
+	db, err := openDatabase(folder)
+	if err != nil {
 		return nil, err
 	}
+	s.entries = &entryStore{database: db}
 	s.machine = &machine{
 		create:         func() (*instance, error) { return n.app.create(s.log) },
 		checksumFormat: n.app.checksumFormat,
@@ -93,18 +92,6 @@ func (s *storage) lastStored() (index, term uint64, err error) {
 	}
 	entry, err := s.entries.read(index)
 	return index, entry.Term, err
-}
-
-// countRetainedEntries returns how many of the latest entries fit into retainedLogBytes.
-func (s *storage) countRetainedEntries() uint64 {
-	last, _ := s.entries.LastIndex()
-	var count uint64
-	for size := 0; ; count++ {
-		entry, err := s.entries.read(last - count)
-		if size += max(len(entry.Data)+entryOverhead, minEntryWeight); err != nil || size > retainedLogBytes {
-			return count
-		}
-	}
 }
 
 // dropFirstEntry makes every empty node join from a snapshot, even while the log is short. Each deployment
