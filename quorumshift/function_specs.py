@@ -67,8 +67,8 @@ class FunctionSpec:
     error comes from Lambda and names the function.
     ``memory``: in megabytes, and at most 512, which is all that some new accounts allow. The
     functions that save, test and restore snapshots get ``functions.snapshot_memory`` instead.
-    ``reserved``: the reserved concurrency, or 0 for none. This many invocations can run at once
-    however busy the account is, and no more.
+    ``reserved``: the reserved concurrency, or 0 for none. It only keeps room in a busy account.
+    Nothing may depend on it, because a new account can't reserve any.
     ``role``: functions with the same value share an IAM role and a log group. If it's empty, the
     function has its own.
     ``module``: the module that defines ``handler``, by default the function's file in ``tasks/``.
@@ -150,7 +150,7 @@ LIST_DEPLOYS = "states:ListExecutions#deploy"
 READ_DEPLOY_HISTORY = "states:GetExecutionHistory#deploy"
 READ_EARLIER_DEPLOYS = (LIST_DEPLOYS, READ_DEPLOY, READ_DEPLOY_HISTORY)
 READ_OWNER, WRITE_OWNER = _UPDATE_OWNER = ("dynamodb:GetItem#owner", "dynamodb:PutItem#owner")
-"""Only functions outside the VPC use the owner table, so it needs no VPC endpoint."""
+"""The owner table also holds the recovery's lock."""
 _NOTIFY = ("sns:Publish",)
 _MEASURE_TRAFFIC = (Need.READ_ROUTES, "elasticloadbalancing:DescribeTargetHealth")
 _LIST_ROUTES = ("elasticloadbalancing:DescribeListeners", "elasticloadbalancing:DescribeRules")
@@ -440,11 +440,10 @@ _KEEP = FunctionSpec(
 )
 _RECOVER = FunctionSpec(
     RECOVER,
-    (*READ_TASKS, *_DEPLOYMENTS, "states:ListExecutions", "states:StartExecution"),
+    (*READ_TASKS, *_DEPLOYMENTS, *_UPDATE_OWNER, "states:ListExecutions", "states:StartExecution"),
     "Plans a recovery or a restore, and runs the plan after the operator confirms twice",
     reaches_nodes=True,
     timeout_seconds=MAX_LAMBDA_TIMEOUT_SECONDS,
-    reserved=1,  # as a mutex: two recoveries could each start a cluster, on different tasks
 )
 _WAKE = FunctionSpec(
     WAKE,

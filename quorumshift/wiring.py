@@ -90,6 +90,7 @@ if TYPE_CHECKING:
     from quorumshift.usecases.preflight import Preflight
     from quorumshift.usecases.reconcile import NodeReplacer, Reconciler
     from quorumshift.usecases.recover import QuorumRecovery
+    from quorumshift.usecases.recovery_lock import RecoveryLock
     from quorumshift.usecases.restore_checks import RestoreChecks
     from quorumshift.usecases.route_repair import RouteRepair
     from quorumshift.usecases.routing_check import RoutingCheck
@@ -560,6 +561,14 @@ class Wiring:
             settings.container,
             raft_ports=(settings.raft_port, settings.raft_peer_port),
         )
+
+    def recovery_lock(self, name_table: Callable[[str], str]) -> RecoveryLock:
+        """Return the lock in the table that ``name_table`` names after the service."""
+        from quorumshift.adapters.aws.table import DynamoTable
+        from quorumshift.usecases.recovery_lock import RecoveryLock
+
+        client = self.client("dynamodb", _TABLE_SECONDS)
+        return RecoveryLock(DynamoTable(client, name_table(self.settings.store)), self.clock)
 
     @cached_property
     def ownership(self) -> Ownership:

@@ -1,13 +1,24 @@
 """Called by ``quorumshift recover``: plans the recovery of a lost quorum, and carries it out."""
 
+import uuid
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
+from quorumshift.config.settings import owner_table
 from quorumshift.domain.cluster.unfinished_restore import UNINSTALL
+from quorumshift.domain.errors import Transient
+from quorumshift.domain.recovery.quorum_recovery import (
+    Recovered,
+    RecoveryDecision,
+    RecoveryPlan,
+    WriteStop,
+)
 from quorumshift.domain.serialization import to_json
 from quorumshift.domain.snapshots.occasions import RESTORES_JOURNAL, RestoreChoice
 from quorumshift.logs import logger
 from quorumshift.usecases.recover import QuorumRecovery
+from quorumshift.usecases.recovery_lock import RecoveryLock
 from tasks.wiring import answers_ping, wiring
 
 
@@ -20,7 +31,43 @@ def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
     data of a working cluster, and ``undo`` is the safety snapshot's location. An event with
     ``uninstall`` is for ``QuorumRecovery.stop_writes`` instead.
     """
-    return run_recovery(build_recovery(), event, context)
+    lock = wiring().recovery_lock(owner_table)
+    return run_locked(lock, event, context, lambda: run_recovery(build_recovery(), event, context))
+
+
+def run_locked(
+    lock: RecoveryLock, event: dict[str, Any], context: Any, run: Callable[[], dict[str, Any]]
+) -> dict[str, Any]:
+    """Call ``run`` unless another recovery is running, and hold the lock if it changes the cluster.
+
+    The event's ``attempt`` identifies this invocation. If it crashes, the command sends that value
+    as ``release``, so that nobody has to wait for the lock to expire. With ``withoutLock``, an
+    unreachable table doesn't prevent the recovery. A plan never needs the table.
+    """
+    if "release" in event:
+        lock.release(str(event["release"]))
+        return {}
+    makes_changes = bool(event.get("way") or event.get(UNINSTALL))
+    attempt = str(event.get("attempt") or uuid.uuid4())
+    seconds_left = context.get_remaining_time_in_millis() / 1000
+    try:
+        refusal = lock.acquire(attempt, seconds_left) if makes_changes else lock.why_held()
+    except Transient as error:
+        refusal = f"Cannot tell whether another recovery is running, because {error}."
+        logger.warning(refusal)
+        if not makes_changes or event.get("withoutLock") is True:
+            refusal = ""
+        elif UNINSTALL not in event:
+            refusal += " Make sure that no one else is running `recover`, then add --without-lock."
+    try:
+        if not refusal:
+            return run()
+        if UNINSTALL in event:
+            return dict(to_json(WriteStop(is_possible=True, failure=refusal)))
+        return dict(to_json(Recovered(RecoveryPlan(RecoveryDecision.WAIT, refusal))))
+    finally:
+        if makes_changes:  # even after an error, because the write may have succeeded
+            lock.release(attempt)
 
 
 def build_recovery() -> QuorumRecovery:

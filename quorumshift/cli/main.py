@@ -113,7 +113,7 @@ _UNSAFE_OPTIONS = frozenset(
         *("--delete-service", "--force", "--ignore-alarms", "--ignore-firing-alarms"),
         *("--no-approval", "--no-bake", "--no-irreversible", "--no-snapshot", "--now"),
         *("--override-freeze", "--overwrite", "--replace", "--skip", "--skip-check"),
-        *("--skip-pre-deploy", "--skip-queue", "--yes", "--accept-data-loss"),
+        *("--skip-pre-deploy", "--skip-queue", "--yes", "--accept-data-loss", "--without-lock"),
     }
 )
 """Options that delete something or turn off a safeguard. They're never suggested, since people

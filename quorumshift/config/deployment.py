@@ -318,10 +318,10 @@ class Functions:
     architecture: str = key("arm64", effect=SAFE, **one_of(("arm64", "x86_64")))
     """The instruction set architecture of the Lambda functions."""
     reserve: bool = key(True, effect=SAFE)
-    """Sets reserved concurrency to 2 for each lifecycle hook and the watchdog function, and to 1
-    for the ``recover`` function so that two recoveries can't run at once. A new AWS account's
-    concurrency quota may be too low for these reservations. ``quorumshift doctor`` checks the
-    quota."""
+    """Reserves two concurrent executions for each blue/green lifecycle hook and for the watchdog
+    function, so that a busy account can't delay them. ``quorumshift install`` does so only if the
+    account's quota has room. ``cdk deploy`` can't check that, so set this to false if you use it in
+    a new account. No safeguard depends on a reservation."""
     snapshot_memory: int = key(DEFAULT_MEGABYTES, effect=SAFE, least=DEFAULT_MEGABYTES, most=10_240)
     """The memory, in MB, of the functions that save, test and restore snapshots. Lambda allocates
     CPU in proportion to memory, so set this to 1769 (a whole vCPU) if your snapshots are larger

@@ -384,7 +384,6 @@ def endpoints_of_functions(configuration: Configuration) -> frozenset[str]:
     only_if = {
         "application-autoscaling": one_service,
         "cloudwatch": configuration.alarms.own or configuration.compares_metrics,
-        "dynamodb": configuration.raft.bootstrap_port,
         "lambda": configuration.check_functions(pre_deploy=False),
         "s3": configuration.raft.snapshot_days,
         "secretsmanager": configuration.secrets_of_functions,

@@ -3,14 +3,15 @@
 from dataclasses import replace
 from typing import Any
 
+from quorumshift.config.settings import guard_table
 from quorumshift.domain.identity import Identity
 from quorumshift.domain.recovery.quorum_recovery import RecoveryPlan
 from quorumshift.guard.model.actions import Append, Overrule
 from quorumshift.guard.model.events import WatchEnded
 from quorumshift.guard.model.journals import Journal
-from tasks.recover import build_recovery, run_recovery
+from tasks.recover import build_recovery, run_locked, run_recovery
 from tasks.rolling.wiring import deployments
-from tasks.wiring import answers_ping
+from tasks.wiring import answers_ping, wiring
 
 
 @answers_ping
@@ -20,7 +21,8 @@ def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
     if recovery.overwriter:  # the guard stores a working cluster's identity again until it's marked
         overwriter = replace(recovery.overwriter, before_new_cluster=_forget_cluster_identity)
         recovery = replace(recovery, overwriter=overwriter)
-    return run_recovery(recovery, event, context)
+    lock = wiring().recovery_lock(guard_table)
+    return run_locked(lock, event, context, lambda: run_recovery(recovery, event, context))
 
 
 def _prepare_guard(plan: RecoveryPlan) -> None:

@@ -101,10 +101,16 @@ class BootstrapWorld(World):
         self.settings = replace(self.settings, bootstrap_port=2381, policy=rules)
         self.hub.looks = lambda: None
         self.table = Table()
-        self.aws.operations["dynamodb"] = {
-            "get_item": self.table.get_item,
-            "put_item": self.table.put_item,
-        }
+
+        def route(operation, other_table):
+            def call(TableName, **request):
+                is_bootstrap = TableName.endswith("-bootstrap")
+                return (getattr(self.table, operation) if is_bootstrap else other_table)(**request)
+
+            return call
+
+        others = self.aws.operations["dynamodb"]
+        self.aws.operations["dynamodb"] = {name: route(name, call) for name, call in others.items()}
         self.aws.operations["nodes"] = {"get_member": self._member, "bootstrap": self._bootstrap}
         self.processes: dict[Task, Process] = {}
         self.tokens: list[str] = []

@@ -265,7 +265,6 @@ def test_hooks_and_the_watchdog_have_reserved_concurrency(template: Template) ->
     wanted = {NAMES.function(state) for state in (*HOOKS, WATCHDOG)}
     assert wanted <= reserved.keys()
     assert {reserved[name] for name in wanted} == {2}
-    assert reserved[NAMES.function("Recover")] == 1
 
 
 SECRET_LIKE = re.compile(r"PASS|PWD|SECRET|TOKEN|CREDENTIAL|JWT|(PRIVATE|API|ACCESS)_?KEY", re.I)

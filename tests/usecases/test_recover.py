@@ -204,13 +204,10 @@ def test_plan_offers_to_save_the_remaining_data_only_if_there_is_a_bucket(
 
 @pytest.mark.parametrize(("event", "asked"), [({}, []), ({"way": "2"}, ["b2"])])
 def test_lambda_function_only_plans_unless_the_event_has_a_confirmation_key(
-    lost: MemoryService, monkeypatch: pytest.MonkeyPatch, event: dict[str, str], asked: list[str]
+    lost: MemoryService, event: dict[str, str], asked: list[str]
 ) -> None:
     tasks = MemoryRestart(lost)
-    monkeypatch.setattr(
-        recover, "wiring", lambda: SimpleNamespace(recovery=build_recovery(lost, tasks))
-    )
-    told = recover.handler(event, CONTEXT)
+    told = recover.run_recovery(build_recovery(lost, tasks), event, CONTEXT)
     assert (told["plan"]["address"], told["done"], tasks.asked) == ("b2", bool(asked), asked)
 
 

@@ -1,19 +1,21 @@
 """Tests how ``quorumshift recover`` invokes its Lambda function."""
 
+import io
+import json
 from typing import Any
 
 import pytest
 from botocore.exceptions import ConnectionClosedError
 
 from quorumshift.adapters.aws.account import Account
-from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.functions import RecoverFunction
+from quorumshift.adapters.clock import SystemClock
 from quorumshift.config import load
 from quorumshift.domain.errors import ObservationFailed
-from quorumshift.function_specs import SPECS
-from quorumshift.names import RECOVER
+from quorumshift.domain.recovery.quorum_recovery import Recovered, RecoveryDecision, RecoveryPlan
+from quorumshift.domain.serialization import to_json
 from quorumshift_rehearsal.samples import ETCD
-from tests.adapters.aws.api import Api, make_client_error
+from tests.adapters.aws.api import make_client_error
 
 NAMES = load(ETCD.configuration).names
 
@@ -42,14 +44,46 @@ def test_lost_reply_is_retried_for_plan_but_not_for_recover(
     assert sent[1:] == [b"{}"] * 3, "a plan changes nothing"  # three attempts
 
 
-def test_lambda_runs_one_recovery_at_a_time() -> None:
-    """Two could restore the snapshot on different tasks."""
-    assert [spec.reserved for spec in SPECS if spec.name == RECOVER] == [1]  # reserved concurrency
+def reply(payload: object, **fields: str) -> dict[str, Any]:
+    return {"Payload": io.BytesIO(json.dumps(payload).encode()), **fields}
 
 
-def test_throttled_invocation_reports_that_another_recovery_is_running() -> None:
-    api = Api("lambda", invoke=make_client_error("TooManyRequestsException", status=429))
-    function = RecoverFunction(Client(lambda: api), NAMES)
-    for ask in (function.plan, lambda: function.recover("2")):
-        with pytest.raises(ObservationFailed, match="another `quorumshift recover` is running"):
-            ask()
+class Lambdas:
+    """Returns or raises each of the ``replies`` in turn."""
+
+    def __init__(self, *replies: Any) -> None:
+        self.replies, self.events = list(replies), []
+
+    def invoke(self, FunctionName: str, Payload: bytes) -> Any:
+        self.events.append(json.loads(Payload))
+        if isinstance(response := self.replies.pop(0), Exception):
+            raise response
+        return response
+
+
+def test_a_throttled_recovery_is_retried(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(SystemClock, "sleep", lambda *_: None)
+    throttled = make_client_error("TooManyRequestsException", status=429)
+    done = Recovered(RecoveryPlan(RecoveryDecision.RESTART, ""), done=True)
+    told = []
+    lambdas = Lambdas(throttled, throttled, reply(to_json(done)))
+    assert RecoverFunction(lambdas, NAMES, told.append).recover("2") == done
+    assert len(told) == 1
+    assert "stop throttling" in told[0]
+
+
+@pytest.mark.parametrize(
+    ("failure", "releases"),
+    [
+        pytest.param(
+            reply({"errorType": "Runtime.OutOfMemory"}, FunctionError="Unhandled"), True, id="crash"
+        ),
+        pytest.param(make_client_error("ServiceException", status=500), False, id="may still run"),
+    ],
+)
+def test_the_lock_is_released_only_for_a_function_that_has_certainly_ended(failure, releases):
+    lambdas = Lambdas(failure, reply({}))
+    with pytest.raises(ObservationFailed):
+        RecoverFunction(lambdas, NAMES).recover("2")
+    recovery, *others = lambdas.events
+    assert others == ([{"release": recovery["attempt"]}] if releases else [])

@@ -24,7 +24,6 @@ from quorumshift.function_specs import (
     FUNCTIONS,
     NOTIFY_SECONDS,
     PASS_TO_ECS,
-    READ_OWNER,
     READ_SECRET,
     SPECS,
     Need,
@@ -194,14 +193,6 @@ def test_granted_actions_match_the_aws_calls_in_the_adapters_source() -> None:
     assert {
         strip_grant_suffix(each) for each in granted - NOT_CALLED
     } == scan_adapters_for_actions() - CALLED_ELSEWHERE - ONLY_IN_CLI
-
-
-def test_no_function_in_the_vpc_reads_the_owner_table() -> None:
-    """Only functions that reach nodes run in the VPC, so this DynamoDB table needs no VPC
-    endpoint."""
-    users = [spec for spec in EVERY_SPEC if READ_OWNER in spec.actions]
-    assert users
-    assert [spec.name for spec in users if spec.reaches_nodes] == []
 
 
 def scan_adapters_for_actions() -> set[str]:

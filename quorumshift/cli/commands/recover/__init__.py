@@ -78,6 +78,12 @@ def add_to(command: Any) -> None:
         help="for your own Raft server, give up writes that only a stuck node may have, or replace "
         "the data even if its safety snapshot doesn't restore correctly",
     )
+    command.add_argument(
+        "--without-lock",
+        action="store_true",
+        help="recover even if DynamoDB, which holds the lock against a second recovery, is "
+        "unreachable; first make sure that no one else is running this command",
+    )
     add_options(command)
     command.set_defaults(run=run)
 
@@ -116,6 +122,7 @@ def _plan_and_recover(service: Service, options: argparse.Namespace) -> int:
         options.snapshot,
         overwrite=confirmation.may_overwrite(options),
         accepts_data_loss=options.accept_data_loss,
+        without_lock=options.without_lock,
     )
     result = function.plan()
     if _has_quorum(result.plan) and (reason := service.why_other_release()):
