@@ -12,6 +12,7 @@ from constructs import Construct
 from quorumshift import registry
 from quorumshift.config import Configuration
 from quorumshift.config.clients import is_private, list_clients
+from quorumshift.config.service import ZONES
 
 from . import resources as imported_resources
 from .clients import Clients
@@ -19,16 +20,13 @@ from .permissions.roles import accept, narrow
 from .resources import NetworkResources, build_stack_properties, list_zones
 from .tags import remove_conflicting_tags
 
-# With three zones, the loss of one never costs the quorum of three evenly spread voters.
-ZONES = 3
-
 
 class Vpc(Construct):
     """VPC, subnets and NAT gateways. ``outgoing``: the public address of each gateway."""
 
     def __init__(self, scope: Construct, configuration: Configuration) -> None:
         super().__init__(scope, "Network")
-        gateways = configuration.environment.gateways(ZONES)
+        gateways = configuration.environment.gateways()
         addresses = [
             ec2.CfnEIP(self, f"OutgoingAddress{number or ''}", domain="vpc")
             for number in range(gateways)

@@ -173,6 +173,9 @@ MAX_LAMBDA_TIMEOUT_SECONDS = 900
 """Lambda's maximum timeout, for functions that keep retrying while AWS is unreachable
 (``quorumshift/usecases/retries.py``)."""
 AFTER_INSTALL = "AfterInstall"
+MIN_UNRESERVED_CONCURRENCY = 100
+"""Concurrent executions that nobody may reserve (AWS Lambda Developer Guide, "Configuring reserved
+concurrency for a function")."""
 _RESERVED_CONCURRENCY = 2
 """For functions that can't wait: CodeDeploy gives a hook an hour, and the watchdog acts when other
 functions have failed. It covers the current deployment and an earlier one that hasn't ended."""

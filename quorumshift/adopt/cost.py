@@ -3,9 +3,9 @@
 from dataclasses import replace
 
 from quorumshift.config import Configuration
+from quorumshift.config.service import ZONES
 
 _HOURS_PER_MONTH = 730
-_ZONES = 3
 # Hourly list prices for us-east-1 in 2026, in dollars. The tasks are on-demand x86 Fargate tasks.
 _NAT_GATEWAY_PRICE = 0.045
 _PUBLIC_IP_PRICE = 0.005
@@ -20,7 +20,7 @@ def estimate_costs(configuration: Configuration) -> dict[str, float]:
     """Return the dollars per month for each resource that the stacks create. Adopted resources
     already exist, so they add nothing."""
     service = configuration.service
-    gateways = configuration.environment.gateways(_ZONES)
+    gateways = configuration.environment.gateways()
     # ``cpu`` is in 1/1024 of a vCPU, and ``memory`` is in MiB.
     task_price = (service.cpu * _VCPU_PRICE + service.memory * _GIB_PRICE) / 1024
     costs = {}
@@ -31,7 +31,7 @@ def estimate_costs(configuration: Configuration) -> dict[str, float]:
     if not configuration.adopt.service:
         costs["Fargate tasks"] = service.desired_count * task_price * _HOURS_PER_MONTH
     if configuration.creates_load_balancer:
-        addresses = 0 if configuration.load_balancer.internal else _ZONES
+        addresses = 0 if configuration.load_balancer.internal else ZONES
         costs["load balancer"] = (
             _LOAD_BALANCER_PRICE + addresses * _PUBLIC_IP_PRICE
         ) * _HOURS_PER_MONTH

@@ -82,6 +82,9 @@ _PASSWORD_IN_URL = re.compile(r"://[^/@\s:]*+:[^/@\s]++@")
 MAX_DECLARED_NODES = 30
 """An execution's payload and history are tested with a declared server of this size."""
 _ALLOWED_COUNTS = f"3, 5, 7 or 9, or 2 to {MAX_DECLARED_NODES} for a declared server"
+ZONES = 3
+"""The Availability Zones of a new VPC. Losing one never costs three evenly spread voters their
+quorum."""
 
 
 def _check_client(client: str) -> None:
@@ -352,7 +355,7 @@ class Environment:
     is_name_stated: bool = field(default=False, kw_only=True, compare=False)
     """Whether ``name`` came from a configuration file, and not from its default."""
 
-    def gateways(self, zones: int) -> int:
+    def gateways(self, zones: int = ZONES) -> int:
         """Return the number of NAT gateways for a VPC with this many zones.
 
         By default, a protected environment has one per zone. If a zone fails, the Lambda functions

@@ -7,7 +7,7 @@ from typing import Any
 _MANAGED_POLICY = re.compile(r"arn:aws[a-z-]*:iam::(aws|\d{12}):policy/[\w+=,.@/-]+")
 _ELEMENTS = {
     "Effect": (r"Allow|Deny", '"Allow" or "Deny"'),
-    "Action": (r"\*|[a-zA-Z0-9-]+:[a-zA-Z0-9*]+", 'actions such as "s3:GetObject"'),
+    "Action": (r"\*|[a-zA-Z0-9-]+:[a-zA-Z0-9*?]+", 'actions such as "s3:GetObject"'),
     "Resource": (r"\*|arn:([^:]*:){4}.+", 'ARNs or "*"'),
 }
 _KNOWN_ELEMENTS = {*_ELEMENTS, "NotAction", "NotResource", "Condition", "Sid"}

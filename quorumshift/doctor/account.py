@@ -1,7 +1,4 @@
-"""Checks the configuration file, the account's one-time setup, its secrets and its quotas.
-
-``expected.in_place`` means that quorumshift only guards the service, which its owner deploys.
-``expected.per_node`` means that each node has its own ECS service.
+"""Checks the configuration file, the account's one-time setup and its secrets.
 
 In a query, ``aws("ecs")`` returns a client, and ``aws[query]`` another query's result, as
 ``facts[query]`` does in a check. A result has a ``value``, is ``absent``, or has the reason why
@@ -28,7 +25,6 @@ from quorumshift.doctor.checks import (
     check,
     join_sorted,
 )
-from quorumshift.doctor.deployment import read_functions
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.fix_snippets import build_secret_fix
 from quorumshift.doctor.queries import Aws, Facts, look_up, query, query_each, read_identity
@@ -40,15 +36,8 @@ from quorumshift.domain.request.safeguards import UPDATE_STACKS
 BOOTSTRAP_PARAMETER = "/cdk-bootstrap/hnb659fds/version"
 """The parameter with the version of the CDK's bootstrap stack (AWS CDK,
 ``DefaultStackSynthesizer``)."""
-_VCPU_QUOTA_CODES = {"FARGATE": "L-3032A538", "FARGATE_SPOT": "L-36FBB829"}
-"""The quota that limits each capacity provider's running vCPUs (Amazon ECS Developer Guide, "AWS
-Fargate service quotas")."""
 MIN_BOOTSTRAP_VERSION = 6
 """The version that the CDK's stack synthesizer needs (AWS CDK, ``DefaultStackSynthesizer``)."""
-MIN_UNRESERVED_CONCURRENCY = 100
-"""Concurrent executions that nobody may reserve (AWS Lambda Developer Guide, "Configuring reserved
-concurrency for a function")."""
-CPU_UNITS_PER_VCPU = 1024
 
 
 @query("ssm:GetParameter", absent=["ParameterNotFound"])
@@ -63,6 +52,15 @@ def read_github(aws: Aws) -> str | None:
     if not aws.expected.configuration.github.repository:
         return None
     return find_github_provider(aws("iam"))
+
+
+@query("iam:GetOpenIDConnectProvider")
+def read_audiences(aws: Aws) -> tuple[str, ...] | None:
+    """Read the audiences that GitHub's identity provider accepts, if it exists."""
+    if (arn := aws[read_github].value) is None:
+        return None
+    provider = aws("iam").get_open_id_connect_provider(OpenIDConnectProviderArn=arn)
+    return tuple(provider["ClientIDList"])
 
 
 def find_github_provider(iam: Any) -> str | None:
@@ -98,30 +96,6 @@ def fetch_secret_usability(aws: Aws, secret_id: str) -> QueryResult[bool]:
         return None if secret is None else not is_scheduled_for_deletion(SECRET, secret)
 
     return look_up(read)
-
-
-@query_each("servicequotas:GetServiceQuota")
-def read_quota(aws: Aws) -> Mapping[str, QueryResult[float]]:
-    """Read how many vCPUs may run at once on each capacity provider of the service."""
-    weights = aws.expected.service.capacity_providers
-    return aws.each(_fetch_vcpu_quota, (name for name in sorted(weights) if weights[name]))
-
-
-def _fetch_vcpu_quota(aws: Aws, provider: str) -> QueryResult[float]:
-    request = {"ServiceCode": "fargate", "QuotaCode": _VCPU_QUOTA_CODES[provider]}
-    return look_up(
-        lambda: float(aws("service-quotas").get_service_quota(**request)["Quota"]["Value"]),
-        "NoSuchResourceException",
-    )
-
-
-@query("lambda:GetAccountSettings")
-def read_unreserved(aws: Aws) -> int | None:
-    """Read the account's unreserved concurrency, if the functions reserve some."""
-    if not aws.expected.reserved:
-        return None
-    limits = aws("lambda").get_account_settings()["AccountLimit"]
-    return int(limits["UnreservedConcurrentExecutions"])
 
 
 @check("configuration")
@@ -180,8 +154,25 @@ def check_account(
         )
         is_new = pending.deployment or expected.why_new(lambda config: config.github.repository)
         missing, deferred = "not registered with IAM", CREATED_BY_INSTALL if is_new else ""
-        if checks.require_value(facts[read_github], name, missing, fix, deferred) is not None:
-            checks.ok(name, f"registered, so workflows in {repository} can deploy")
+        if arn := checks.require_value(facts[read_github], name, missing, fix, deferred):
+            _check_audience(checks, name, arn, facts[read_audiences], repository)
+
+
+def _check_audience(
+    checks: Checklist, name: str, arn: str, audiences: QueryResult[tuple[str, ...]], repository: str
+) -> None:
+    """Check that an existing identity provider accepts the tokens that the workflow requests."""
+    if audiences.value is None:
+        checks.skip(audiences.unknown, name)
+    elif AUDIENCE in audiences.value:
+        checks.ok(name, f"registered, so workflows in {repository} can deploy")
+    else:
+        checks.fail(
+            name,
+            f"it doesn't accept the audience {AUDIENCE}, so the workflow can't sign in",
+            "aws iam add-client-id-to-open-id-connect-provider --open-id-connect-provider-arn "
+            f"{arn} --client-id {AUDIENCE}",
+        )
 
 
 @check("secrets")
@@ -221,76 +212,3 @@ def check_secrets(
             )
     if not facts[read_secrets]:
         checks.not_applicable("no secrets are configured", "secrets")
-
-
-@check("limits")
-def check_limits(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
-    """Check the Fargate vCPU quotas and Lambda's concurrency limit.
-
-    A deployment needs room for twice the usual number of tasks. The account's other services aren't
-    counted, so an OK doesn't guarantee enough room for them too.
-    """
-    service = facts[read_service].value
-    desired = expected.service.desired_count
-    # Prefer the live count, unless this service runs only one of the nodes.
-    if service and not expected.per_node:
-        desired = service.desired
-    needed_vcpus = 2 * desired * expected.service.cpu / CPU_UNITS_PER_VCPU
-    runs_on_ec2 = (
-        expected.in_place and service and not service.providers.keys() & _VCPU_QUOTA_CODES.keys()
-    )
-    quotas = {} if runs_on_ec2 else facts[read_quota]
-    for provider, fact in quotas.items():
-        name = f"vCPUs of {provider}"
-        if fact.value is None:
-            checks.skip(
-                fact.unknown or "Service Quotas has no value for this quota in this region", name
-            )
-        else:
-            checks.require_or_warn(
-                fact.value >= needed_vcpus,
-                name,
-                f"the quota is {fact.value:g} vCPUs, and deploying this service needs "
-                f"{needed_vcpus:g}",
-                "request a higher quota in Service Quotas (AWS Fargate, vCPU resource count)",
-                lenient=expected.in_place,
-            )
-    _check_concurrency(checks, expected, facts)
-
-
-def _check_concurrency(checks: Checklist, expected: Expected, facts: Facts) -> None:
-    """Check that the account keeps Lambda's minimum of unreserved concurrency once our functions
-    have reserved theirs. If the functions exist, their share is already deducted.
-
-    ``expected.reserved`` is the total concurrency that our functions reserve.
-    """
-    name = "concurrent executions"
-    unreserved = facts[read_unreserved]
-    if not expected.reserved and expected.configuration.functions.reserve:
-        checks.not_applicable("no Lambda function uses reserved concurrency", name)
-    elif not expected.reserved:
-        consequence = (
-            "the Lambda functions share the account's concurrency limit and two recoveries can "
-            "run at once"
-        )
-        checks.skip(f"functions.reserve is false, so {consequence}", name)
-    elif unreserved.value is None:
-        checks.skip(
-            unreserved.unknown or "Lambda did not report the account's concurrency limit", name
-        )
-    else:
-        already_reserved = any(
-            facts[read_functions][function].value
-            for function in expected.hooks or expected.functions
-        )
-        remaining = unreserved.value - (0 if already_reserved else expected.reserved)
-        checks.require(
-            remaining >= MIN_UNRESERVED_CONCURRENCY,
-            name,
-            f"the account has {unreserved.value:,} unreserved, and the Lambda functions "
-            f"{'have reserved' if already_reserved else 'will reserve'} {expected.reserved}",
-            "request a higher quota in Service Quotas (AWS Lambda, concurrent executions), or "
-            "set functions.reserve = false. "
-            f"Lambda requires at least {MIN_UNRESERVED_CONCURRENCY} to stay "
-            "unreserved",
-        )

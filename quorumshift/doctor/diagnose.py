@@ -25,6 +25,7 @@ from quorumshift.doctor import (
     launcher,
     network,
     notifications,
+    quotas,
     raft,
     raft_package,
     role_quota,
@@ -49,7 +50,7 @@ from quorumshift.doctor.queries import Aws, Facts, Query, read_identity
 from quorumshift.domain.releases import VERSION
 
 SUBJECTS = (
-    *(account, keys, vpc, network, clients, service, deployment, roles, role_quota, images),
+    *(account, quotas, keys, vpc, network, clients, service, deployment, roles, role_quota, images),
     build_quota,
     *(notifications, raft, formation, launcher, raft_package, hostname, warnings, deletions),
 )

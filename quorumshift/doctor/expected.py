@@ -240,7 +240,7 @@ class Expected:
 
     @property
     def reserved(self) -> int:
-        """The functions' reserved concurrency."""
+        """The concurrency that the functions reserve if the account has room."""
         specs = build_configured_specs(self.configuration).values()
         return sum(one.reserved for one in specs) if self.configuration.functions.reserve else 0
 

@@ -6,12 +6,14 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorumshift.adapters.aws.client import paginate
-from quorumshift.adapters.public_dns import find_name_servers
+from quorumshift.adapters.public_dns import find_allowed_issuers, find_name_servers
 from quorumshift.doctor.checks import Checklist, PendingStacks, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query
 
 DELEGATION_CHECK = "DNS delegation"
+_AMAZON_ISSUERS = frozenset({"amazon.com", "amazontrust.com", "awstrust.com", "amazonaws.com"})
+"""A CAA record must allow one of these (AWS Certificate Manager User Guide, "CAA problems")."""
 _OWN_CERTIFICATE = (
     "set load_balancer.certificate to the ARN of your own ACM certificate and listener_port to "
     "443. After `quorumshift install`, point a CNAME or alias record for {host} at the service "
@@ -21,13 +23,18 @@ _OWN_CERTIFICATE = (
 
 @dataclass(frozen=True, slots=True)
 class HostedZone:
-    """A public zone that contains the host. ``has_record``: the host already has an address."""
+    """A public zone that contains the host.
+
+    ``has_record``: the host already has an address.
+    ``forbidding_name``: the name whose CAA records forbid Amazon's certificates, if any.
+    """
 
     id: str
     name: str
     name_servers: tuple[str, ...]
     is_delegated: bool
     has_record: bool
+    forbidding_name: str = ""
 
 
 def find_zone(client: Callable[[str], Any], host: str) -> HostedZone | None:
@@ -41,6 +48,8 @@ def find_zone(client: Callable[[str], Any], host: str) -> HostedZone | None:
     # An emulator's zones are unknown to public DNS.
     is_emulated = ".amazonaws." not in route53.meta.endpoint_url
     public = find_name_servers(host) if candidates and not is_emulated else frozenset()
+    caa = find_allowed_issuers(host) if public else None
+    forbidding_name = caa[0] if caa and caa[1].isdisjoint(_AMAZON_ISSUERS) else ""
     zones = []
     for zone in candidates:
         zone_id = zone["Id"].rpartition("/")[2]
@@ -51,7 +60,8 @@ def find_zone(client: Callable[[str], Any], host: str) -> HostedZone | None:
             for record in page["ResourceRecordSets"]
         )
         is_delegated = is_emulated or not public.isdisjoint(servers)
-        zones.append(HostedZone(zone_id, zone["Name"][:-1], servers, is_delegated, has_record))
+        name = zone["Name"][:-1]
+        zones.append(HostedZone(zone_id, name, servers, is_delegated, has_record, forbidding_name))
     return max(zones, key=lambda zone: (zone.is_delegated, len(zone.name)), default=None)
 
 
@@ -64,6 +74,9 @@ def find_problem(host: str, zone: HostedZone | None) -> tuple[str, str, str] | N
     if zone.has_record:
         finding = f"{host} already has a DNS record, which the stacks won't overwrite"
         return "hostname", finding, f"choose another load_balancer.host, or {alternative}"
+    if name := zone.forbidding_name:
+        finding = f"the CAA records of {name} don't allow Amazon to issue a certificate for {host}"
+        return "hostname", finding, f'add the CAA record `0 issue "amazon.com"` to {name}'
     if not zone.is_delegated:
         return (
             DELEGATION_CHECK,

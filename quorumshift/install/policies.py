@@ -247,9 +247,10 @@ class Policies:
         yield allow(
             "ecs:Describe* List* GetTaskProtection ec2:DescribeInstances DescribeNatGateways "
             "DescribeRouteTables DescribeSecurityGroups DescribeSubnets DescribeVpc* "
-            "DescribeNetworkInterfaces "
+            "DescribeNetworkInterfaces DescribeAddresses "
             "ecr:DescribeImages DescribeRepositories cloudformation:DescribeStacks ListStacks "
-            "cloudwatch:DescribeAlarms lambda:GetAccountSettings logs:DescribeLogGroups "
+            "cloudwatch:DescribeAlarms GetMetricStatistics lambda:GetAccountSettings "
+            "logs:DescribeLogGroups iam:GetOpenIDConnectProvider "
             "application-autoscaling:Describe* iam:GetRole SimulatePrincipalPolicy "
             "GetAccountSummary ListOpenIDConnectProviders kms:DescribeKey GetKeyPolicy "
             "secretsmanager:DescribeSecret dynamodb:DescribeTable events:DescribeRule "

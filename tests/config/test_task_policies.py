@@ -47,3 +47,8 @@ def test_an_invalid_policy_is_refused(policy, problem):
 def test_an_adopted_service_cannot_have_policies():
     with pytest.raises(InvalidConfiguration, match="you manage the task role's permissions"):
         load(ROLLING, {"service.policies": [MANAGED_POLICY]})
+
+
+def test_an_action_may_have_both_of_iams_wildcards():
+    (statement,) = parse_statements(build_document(Action="s3:?et*"))
+    assert statement["Action"] == "s3:?et*"

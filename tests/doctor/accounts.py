@@ -17,6 +17,7 @@ from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.images import Project, Repository
 from quorumshift.doctor.notifications import Canary, Topic
 from quorumshift.doctor.queries import Identity
+from quorumshift.doctor.quotas import Usage
 from quorumshift.doctor.roles import Role
 from quorumshift.doctor.service import ClusterFacts
 from quorumshift.doctor.traffic import TargetGroupFacts
@@ -213,6 +214,7 @@ def fit(**overrides: Any) -> Account:
         ),
         bootstrap=QueryResult("21"),
         github=QueryResult("arn:github"),
+        audiences=QueryResult(("sts.amazonaws.com",)),
         **NETWORK,
         cluster=QueryResult(ClusterFacts("ACTIVE", frozenset({"FARGATE", "FARGATE_SPOT"}))),
         service=QueryResult(SERVICE),
@@ -244,7 +246,7 @@ def fit(**overrides: Any) -> Account:
         secrets={"app/token": QueryResult(True), "app/database": QueryResult(True)},
         topic=QueryResult(Topic(1, 0)),
         schedule=QueryResult(Canary(True, "cron(0 4 ? * MON-FRI *)", "arn:deploy")),
-        quota={"FARGATE": QueryResult(6.0)},
+        vcpus={"FARGATE": QueryResult(Usage(6))},
         build_quota=QueryResult(("L-9D07B6EF", 1.0)),
         unreserved=QueryResult(988),
         observation=QueryResult(
@@ -261,11 +263,12 @@ def bare() -> Account:
         identity=healthy.identity,
         bootstrap=healthy.bootstrap,
         github=healthy.github,
+        audiences=healthy.audiences,
         repository=healthy.repository,
         first_image=healthy.first_image,
         functions=dict.fromkeys(EXPECTED.functions, QueryResult()),
         machines=dict.fromkeys(EXPECTED.machines, QueryResult()),
         secrets={"app/token": QueryResult(), "app/database": QueryResult(True)},
-        quota=healthy.quota,
+        vcpus=healthy.vcpus,
         unreserved=QueryResult(1000),
     )

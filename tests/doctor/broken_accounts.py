@@ -12,6 +12,7 @@ from quorumshift.doctor.checks import QueryResult
 from quorumshift.doctor.deployment import Function
 from quorumshift.doctor.images import Project, Repository
 from quorumshift.doctor.notifications import Topic
+from quorumshift.doctor.quotas import Usage
 from quorumshift.doctor.vpc import SecurityGroupRule, Subnet
 from quorumshift.domain.cluster.state import ClusterState
 from tests.doctor.accounts import (
@@ -109,6 +110,11 @@ RULES_WITHOUT_HEALTH_PORT = [
 ACCOUNT_FAULTS: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     # fault: (query results to override, the checks that fail, text in their message or fix)
     "an old bootstrap": ({"bootstrap": QueryResult("3")}, {"account/CDK bootstrap"}, "version 3"),
+    "another audience": (
+        {"audiences": QueryResult(("https://github.com/owner",))},
+        {"account/GitHub's identity provider"},
+        "add-client-id-to-open-id-connect-provider --open-id-connect-provider-arn arn:github",
+    ),
     "no GitHub": ({"github": QueryResult()}, {"account/GitHub's identity provider"}, "open-id"),
     "two zones": (override_private_subnets(zone="zone-1"), {"network/zones"}, "majority"),
     "no way out": (
@@ -470,13 +476,8 @@ ACCOUNT_FAULTS: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "team@example.com",
     ),
     "no schedule": ({"schedule": QueryResult()}, {"schedule/canary"}, "app-canary"),
-    "no room for anybody else": (
-        {"unreserved": QueryResult(99)},
-        {"limits/concurrent executions"},
-        "the Lambda functions have reserved 13",
-    ),
     "few vCPUs": (
-        {"quota": {"FARGATE": QueryResult(1.0)}},
+        {"vcpus": {"FARGATE": QueryResult(Usage(1))}},
         {"limits/vCPUs of FARGATE"},
         "needs 1.5",
     ),

@@ -74,7 +74,9 @@ ChecksByName = dict[str, Check]
 
 
 _APIS = "application-autoscaling codebuild codedeploy ecr.api ecr.dkr ecs elasticloadbalancing logs"
-ENDPOINTS = dict.fromkeys(f"{_APIS} monitoring s3 secretsmanager sns states".split(), Endpoint())
+ENDPOINTS = dict.fromkeys(
+    f"{_APIS} dynamodb monitoring s3 secretsmanager sns states".split(), Endpoint()
+)
 ENDPOINTS_WITHOUT_NAT = override_private_subnets(gateway="") | {"endpoints": QueryResult(ENDPOINTS)}
 
 
@@ -153,19 +155,6 @@ def test_an_empty_account_passes_only_if_install_can_build_the_first_image(tmp_p
 def test_before_install_the_account_must_be_allowed_to_run_a_build(builds, state):
     account = replace(bare(), build_quota=QueryResult(("L-9D07B6EF", builds)))
     assert run_checks(account)["limits/CodeBuild quota"].state is state
-
-
-@pytest.mark.parametrize(("unreserved", "state"), [(113, CheckState.OK), (112, CheckState.FAIL)])
-def test_before_install_the_account_needs_enough_unreserved_lambda_concurrency(
-    unreserved: int, state: CheckState
-) -> None:
-    """The functions reserve 13 concurrent executions, and Lambda requires 100 to stay
-    unreserved."""
-    check = run_checks(replace(bare(), unreserved=QueryResult(unreserved)))[
-        "limits/concurrent executions"
-    ]
-    assert check.state is state
-    assert "will reserve 13" in check.seen
 
 
 def test_adopted_resources_must_exist_before_install() -> None:

@@ -33,6 +33,7 @@ from quorumshift.doctor.network import (
     side,
 )
 from quorumshift.doctor.notifications import Canary, Topic
+from quorumshift.doctor.quotas import Usage
 from quorumshift.doctor.roles import Role, find_hook_roles
 from quorumshift.doctor.traffic import listener_on
 from quorumshift.doctor.vpc import SecurityGroupRule
@@ -97,21 +98,9 @@ def test_the_account_checks_require_cdk_bootstrap_version_6_or_later() -> None:
     assert_matches_golden_file("account", cases)
 
 
-def test_the_limits_checks_require_enough_fargate_vcpus_and_lambda_concurrency() -> None:
-    """Three blue and three green tasks need 1.5 vCPUs, and Lambda requires 100 concurrent
-    executions to stay unreserved."""
-    cases = {
-        "just enough": build_case(
-            {"quota": {"FARGATE": QueryResult(1.5)}, "unreserved": QueryResult(100)}
-        ),
-        "AWS tells no limits": build_case(
-            {"quota": {"FARGATE": QueryResult()}, "unreserved": QueryResult()}
-        ),
-        "nothing is reserved": build_case(
-            {"unreserved": QueryResult(10)}, functions={"reserve": False}
-        ),
-        "one hook is gone": build_case(override_function("app-after-install", QueryResult())),
-    }
+def test_the_limits_checks_require_enough_fargate_vcpus() -> None:
+    """Three blue and three green tasks need 1.5 vCPUs."""
+    cases = {"just enough": build_case({"vcpus": {"FARGATE": QueryResult(Usage(1.5))}})}
     assert_matches_golden_file("limits", cases)
 
 

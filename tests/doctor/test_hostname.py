@@ -2,6 +2,7 @@
 
 from types import SimpleNamespace
 
+import dns.rdata
 import dns.resolver
 import pytest
 
@@ -42,9 +43,19 @@ class Route53:
         return {"ResourceRecordSets": self._records}
 
 
+def publish_caa(monkeypatch, records):
+    def resolve(name, kind, **_):
+        if name not in records:
+            raise dns.resolver.NXDOMAIN
+        return [dns.rdata.from_text("IN", kind, text) for text in records[name]]
+
+    monkeypatch.setattr(dns.resolver, "resolve", resolve)
+
+
 @pytest.fixture(autouse=True)
 def delegate_to_live_zone(monkeypatch):
     monkeypatch.setattr(hostname, "find_name_servers", lambda _: frozenset({"ns.LIVE"}))
+    publish_caa(monkeypatch, {})
 
 
 def choose(route53, stacks=(), skipped=()):
@@ -88,6 +99,21 @@ def test_a_zone_that_is_not_delegated_is_refused_unless_that_check_is_skipped():
     route53 = Route53({"PARENT": "example.com.", "NEW": f"{HOST}."})
     assert "delegate the zone to ns.NEW" in choose(route53)
     assert choose(route53, skipped=["DNS delegation"]) == "NEW"
+
+
+@pytest.mark.parametrize(
+    ("own", "parents", "expected"),
+    [
+        (None, ['0 issue "letsencrypt.org"'], '`0 issue "amazon.com"` to example.com'),
+        (None, ['0 issue ";"', '0 issuewild "amazon.com"'], "CAA records of example.com"),
+        (None, ['0 issue "letsencrypt.org"', '0 issue "AmazonTrust.com; a=b"'], "LIVE"),
+        (['0 iodef "mailto:a@example.com"'], ['0 issue ";"'], "LIVE"),
+        (['0 issue ";"'], ['0 issue "amazon.com"'], f"CAA records of {HOST}"),
+    ],
+)
+def test_the_closest_caa_records_must_allow_amazon(monkeypatch, own, parents, expected):
+    publish_caa(monkeypatch, {"example.com.": parents} | ({f"{HOST}.": own} if own else {}))
+    assert expected in choose(Route53({"LIVE": "example.com."}))
 
 
 def test_a_failed_dns_lookup_confirms_no_name_server(monkeypatch):

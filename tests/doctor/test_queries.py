@@ -30,7 +30,6 @@ from quorumshift.doctor.account import (
     fetch_secret_usability,
     read_bootstrap,
     read_github,
-    read_unreserved,
 )
 from quorumshift.doctor.checks import CheckState, QueryResult
 from quorumshift.doctor.deployment import fetch_function, read_setup
@@ -39,6 +38,7 @@ from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.images import read_first_image, read_live_image, read_repository
 from quorumshift.doctor.notifications import read_topic
 from quorumshift.doctor.queries import Aws, Identity, look_up, query
+from quorumshift.doctor.quotas import read_unreserved
 from quorumshift.doctor.raft import read_failure, read_observation, read_snapshots
 from quorumshift.doctor.roles import (
     Permission,

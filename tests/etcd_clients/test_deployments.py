@@ -99,6 +99,7 @@ def run_scenarios(service, terminal):
 @contextlib.contextmanager
 def install_starter(engine, folder, **variables):
     """Yield the service, whose tasks get these variables, and its operator's terminal."""
+    from awsstage.quotas.values import RAISED
     from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
     from tests.service_lifecycle.service import SETTINGS
 
@@ -114,7 +115,7 @@ def install_starter(engine, folder, **variables):
         terminal.edit_configuration(SETTINGS | settings)
     for name, value in variables.items():
         terminal.edit_configuration({f"service.environment.{name}": value})
-    with EmptyAccount(terminal) as service:
+    with EmptyAccount(terminal, quotas=RAISED) as service:
         ecr = service.world.client("ecr")
         ecr.create_repository(repositoryName="orders", imageTagMutability="IMMUTABLE")
         for tag in ("v1", "v2", "v3", "v4"):

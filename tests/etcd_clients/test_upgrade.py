@@ -117,6 +117,7 @@ def upgrade(service, terminal):
 
 
 def main(engine, folder):
+    from awsstage.quotas.values import RAISED
     from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
     from tests.service_lifecycle.service import SETTINGS
 
@@ -129,7 +130,7 @@ def main(engine, folder):
         terminal.run("quorumshift init --server etcd")
         terminal.edit_configuration(SETTINGS | {"deployment.engine": engine})
     terminal.edit_configuration({f"service.environment.{EXPERIMENTAL}": "true"})
-    with EmptyAccount(terminal) as service:
+    with EmptyAccount(terminal, quotas=RAISED) as service:
         ecr = service.world.client("ecr")
         ecr.create_repository(repositoryName="orders", imageTagMutability="IMMUTABLE")
         push_image(service, "v1", "3.5")

@@ -120,6 +120,7 @@ def check_a_deleted_table_is_rebuilt(account, terminal, hold):
 
 
 def main(folder):
+    from awsstage.quotas.values import RAISED
     from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
 
     old_release, terminal = check_out(RELEASE_0_9_0, folder), Terminal(folder)
@@ -127,7 +128,7 @@ def main(folder):
     terminal.run("quorumshift init --server etcd --engine rolling")
     settings = {"deployment.node_bake_seconds": 1, "deployment.roll_back_others": False}
     terminal.edit_configuration({"environment.name": "dev", **settings})
-    with EmptyAccount(terminal) as account:
+    with EmptyAccount(terminal, quotas=RAISED) as account:
         account.world.client("ecr").create_repository(
             repositoryName="orders", imageTagMutability="IMMUTABLE"
         )

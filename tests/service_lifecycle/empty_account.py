@@ -7,6 +7,7 @@ from awsstage.cloudwatch.alarms import AlarmEngine
 from awsstage.codedeploy.engine import CodeDeployEngine
 from awsstage.core.world import ACCOUNT, REGION
 from awsstage.elb.engine import BalancerEngine
+from awsstage.quotas.values import NEW_ACCOUNT, Quotas
 from awsstage.server import EmbeddedAws
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.programs.stand_in_build import StandInBuilder
@@ -17,8 +18,11 @@ from tests.service_lifecycle.terminal import Terminal
 class EmptyAccount(TerminalRehearsal):
     """Enter it as a context manager. It can run the service in the terminal's configuration."""
 
-    def __init__(self, terminal: Terminal, command: tuple[str, ...] = ()) -> None:
+    def __init__(
+        self, terminal: Terminal, command: tuple[str, ...] = (), quotas: Quotas = NEW_ACCOUNT
+    ) -> None:
         super().__init__(terminal, Options(3, 1, 50, SPEED, None, terminal.file, command=command))
+        self.world.quotas = quotas
         # AWS doesn't document this, so assume the behaviour that makes removal harder.
         self.ecs.uncertain.protects_deleted = True
 

@@ -80,6 +80,7 @@ def wait_for_repair(terminal):
 
 def main(engine, folder):
     from awsstage.cloudformation.provision import bootstrap
+    from awsstage.quotas.values import RAISED
     from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
     from tests.service_lifecycle.service import SETTINGS
 
@@ -90,7 +91,7 @@ def main(engine, folder):
         SETTINGS
         | {"deployment.engine": engine, "environment.tags.team": "shop", "environment.name": "prod"}
     )
-    with EmptyAccount(terminal) as account:
+    with EmptyAccount(terminal, quotas=RAISED) as account:
         account.world.client("ecr").create_repository(
             repositoryName="orders", imageTagMutability="IMMUTABLE"
         )

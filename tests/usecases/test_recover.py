@@ -264,7 +264,6 @@ def test_restore_timeout_is_the_lambda_functions_remaining_time_minus_a_reserve(
     monkeypatch.setattr("quorumshift.adapters.control_port.post", post)
     monkeypatch.setattr(tasks, "restore", RecoveryPort(2381).restore)
     way = build_recovery(lost, tasks, snapshots=MemorySnapshots({"s3://kept/one.db": b"data"}))
-    monkeypatch.setattr(recover, "wiring", lambda: SimpleNamespace(recovery=way))
-    assert recover.handler({"way": "s3://kept/one.db"}, CONTEXT)["done"]
+    assert recover.run_recovery(way, {"way": "s3://kept/one.db"}, CONTEXT)["done"]
     # The last 30 s are reserved for checking that the member leads, and for the others to join.
     assert given == [pytest.approx(900 - POLICY.stabilisation_seconds - 30)]

@@ -45,6 +45,7 @@ from awsstage.eventbridge.schedules import SchedulesEngine
 from awsstage.iam import web_identity
 from awsstage.iam.simulator import SimulatorEngine
 from awsstage.lambdas.engine import LambdaEngine
+from awsstage.quotas.engine import QuotasEngine, UsesFargate
 from awsstage.s3.bucket_tags import BucketTagsEngine
 from awsstage.s3.copy_checksums import CopyChecksumEngine
 from awsstage.sns.notifications import NotificationsEngine
@@ -101,6 +102,9 @@ class EmbeddedAws:
             self.events,
             self.schedules,
             self.builds,
+            QuotasEngine(
+                world, self.builds, [one for one in engines if isinstance(one, UsesFargate)]
+            ),
             NotificationsEngine(world),
             QueuesEngine(world),
             CloudFormationEngine(world),

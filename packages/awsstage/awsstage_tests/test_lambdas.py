@@ -9,6 +9,7 @@ import os
 import re
 import threading
 import time
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +19,7 @@ from botocore.exceptions import ClientError
 from awsstage.core.calls import CallLog
 from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.lambdas.engine import LambdaEngine
+from awsstage.quotas.values import NEW_ACCOUNT
 from awsstage.server import EmbeddedAws
 from awsstage.testing.plugin import Functions
 from awsstage.testing.resources import make_role
@@ -443,12 +445,30 @@ def test_a_stopped_lambda_engine_fails_invocations_without_starting_an_environme
     assert list(engine.folder.iterdir()) == []
 
 
-def test_reserved_concurrency_throttles_calls_and_delays_events(
-    world: World, functions: Functions, tmp_path: Path
+def test_a_new_account_can_turn_a_function_off_but_cannot_reserve_concurrency(
+    world: World, functions: Functions, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    name, client = functions(SOURCE, "overlaps")["overlaps"], world.client("lambda")
+    for function in client.list_functions()["Functions"]:  # those of other tests
+        client.delete_function_concurrency(FunctionName=function["FunctionName"])
+    monkeypatch.setattr(world, "quotas", NEW_ACCOUNT)
+    with pytest.raises(ClientError, match=r"below its minimum value of \[10\]"):
+        client.put_function_concurrency(FunctionName=name, ReservedConcurrentExecutions=1)
+    client.put_function_concurrency(FunctionName=name, ReservedConcurrentExecutions=0)
+
+
+@pytest.mark.parametrize("limit", ["reservation", "quota"])
+def test_a_concurrency_limit_throttles_calls_and_delays_events(
+    world: World, functions: Functions, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, limit: str
 ) -> None:
     name = functions(SOURCE, "overlaps", MEETING=str(tmp_path))["overlaps"]
     client = world.client("lambda")
-    client.put_function_concurrency(FunctionName=name, ReservedConcurrentExecutions=1)
+    if limit == "reservation":
+        client.put_function_concurrency(FunctionName=name, ReservedConcurrentExecutions=1)
+    else:
+        unreserved = client.get_account_settings()["AccountLimit"]["UnreservedConcurrentExecutions"]
+        quota = world.quotas.concurrent_executions - unreserved + 1
+        monkeypatch.setattr(world, "quotas", replace(world.quotas, concurrent_executions=quota))
     for _ in range(2):
         client.invoke(FunctionName=name, InvocationType="Event")
     until(lambda: os.listdir(tmp_path))

@@ -17,6 +17,7 @@ from typing import Any
 
 from awsstage.codebuild.builds import Builder
 from awsstage.core.world import Event
+from awsstage.quotas.values import NEW_ACCOUNT
 from awsstage.stage import Stage
 from quorumshift.names import Names
 from quorumshift.report.wrapping import format_log_line
@@ -75,7 +76,8 @@ def play_empty(
 
 
 def prepare_empty_account(stage: Stage, builder: Builder) -> None:
-    """Let ``builder`` run the account's builds, and slow down each new service's schedules."""
+    """Give the account a new account's quotas, let ``builder`` run its builds, and slow down each
+    new service's schedules."""
 
     def build(project: dict[str, Any], commit: str) -> str | Future[str]:
         if not commit:  # a first image, which is built before the schedules exist
@@ -85,6 +87,7 @@ def prepare_empty_account(stage: Stage, builder: Builder) -> None:
             stage.aws.schedules.keep_real_pace(names.backup)
         return builder(project, commit)
 
+    stage.world.quotas = NEW_ACCOUNT
     stage.ecs.stage_variables = False  # a task gets what AWS would give it
     stage.aws.builds.builder = build
 

@@ -136,12 +136,11 @@ class BuildsEngine:
         self._lock = threading.Lock()
 
     def install(self) -> None:
-        """Replace moto's build operations, and add UpdateProject and the quota."""
+        """Replace moto's build operations, and add UpdateProject."""
         from moto.codebuild.exceptions import ResourceNotFoundException
         from moto.codebuild.models import CodeBuildBackend
         from moto.codebuild.responses import CodeBuildResponse
         from moto.core.responses import ActionResult
-        from moto.servicequotas.models import ServiceQuotasBackend
 
         engine = self
 
@@ -175,17 +174,6 @@ class BuildsEngine:
             project.project_metadata.update(changes)
             return ActionResult({"project": project.project_metadata})
 
-        def get_service_quota(self: Any, service_code: str, quota_code: str) -> Any:
-            if service_code == "codebuild":
-                return {"QuotaCode": quota_code, "Value": float(engine.quota)}
-            return original_get_quota(self, service_code, quota_code)
-
-        original_get_quota = patch_moto(
-            ServiceQuotasBackend,
-            "get_service_quota",
-            get_service_quota,
-            "self service_code quota_code",
-        )
         setattr(CodeBuildResponse, update_project.__name__, update_project)  # moto lacks it
         original_start_build = patch_moto(CodeBuildResponse, "start_build", start_build, "self")
         patch_moto(CodeBuildBackend, "batch_get_builds", batch_get_builds, "self ids")

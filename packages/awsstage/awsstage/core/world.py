@@ -13,6 +13,7 @@ import botocore.session
 
 from awsstage.core.block import Block
 from awsstage.core.processes import Spawner
+from awsstage.quotas.values import RAISED, Quotas
 
 REGION = "us-east-1"
 ACCOUNT = "123456789012"
@@ -85,6 +86,7 @@ class World:
     ``drops_events``: while set, EventBridge delivers nothing, and Lambda skips on-success
     destinations.
     ``task_roles``: maps each task's access key ID to its role's ARN and its task ID.
+    ``quotas``: the account's quotas, which may be replaced at any time.
     """
 
     block: Block
@@ -95,6 +97,7 @@ class World:
     stopping: threading.Event = field(default_factory=threading.Event)
     drops_events: threading.Event = field(default_factory=threading.Event)
     task_roles: dict[str, tuple[str, str]] = field(default_factory=dict)
+    quotas: Quotas = RAISED
 
     @property
     def endpoint(self) -> str:

@@ -16,6 +16,8 @@ from awsstage.ecs.tasks.record import TaskRecord
 
 ON_DEMAND = "FARGATE"
 SPOT = "FARGATE_SPOT"
+VCPU_LIMIT_REACHED = "You've reached the limit on the number of vCPUs you can run concurrently"
+"""Amazon ECS Developer Guide, "Amazon ECS service event messages"."""
 
 Strategy = Sequence[Mapping[str, Any]]
 """A list of ``{"capacityProvider", "weight", "base"}``. Both numbers default to 0."""
@@ -59,6 +61,12 @@ def choose_provider(strategy: Strategy, tasks: Iterable[TaskRecord]) -> str:
         return (beyond_base + 1) / int(entry.get("weight", 0) or 1)
 
     return str(min(weighted, key=tasks_per_weight)["capacityProvider"])
+
+
+def count_task_vcpus(task_definition: Mapping[str, Any]) -> float:
+    """Return a task's vCPUs. Its ``cpu`` is in units of 1/1024, or a text such as ``1 vCPU``."""
+    number, _, unit = str(task_definition.get("cpu") or 0).partition(" ")
+    return float(number) / (1 if unit else 1024)
 
 
 def _validate_strategy(strategy: Strategy, cluster_providers: Sequence[str]) -> None:

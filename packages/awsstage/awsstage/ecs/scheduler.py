@@ -2,13 +2,15 @@
 
 import contextlib
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
+from typing import Any
 
 from moto.ecs.exceptions import ECSException
 
 from awsstage.cloudmap.registry import CloudMap
 from awsstage.core.world import ACCOUNT, REGION, World
+from awsstage.ecs.capacity import ON_DEMAND, count_task_vcpus
 from awsstage.ecs.deployments.store import Deployments
 from awsstage.ecs.hosts import Hosts
 from awsstage.ecs.instances_file import InstancesFile
@@ -16,7 +18,7 @@ from awsstage.ecs.services import Service
 from awsstage.ecs.standalone import StandaloneTasks
 from awsstage.ecs.tasks.agent import Agent
 from awsstage.ecs.tasks.processes import Reaper
-from awsstage.ecs.tasks.record import TaskRecord
+from awsstage.ecs.tasks.record import STOPPED, TaskRecord
 from awsstage.ecs.uncertain import Uncertain
 
 PASS_INTERVAL_SECONDS = 0.05
@@ -94,6 +96,22 @@ class Scheduler:
     def tasks(self) -> list[TaskRecord]:
         """Return every service's tasks, including recently stopped ones."""
         return [task for service in self.services() for task in service.tasks()]
+
+    def count_vcpus(self, provider: str) -> float:
+        """Return the vCPUs of the tasks on a Fargate capacity provider that haven't stopped."""
+        tasks = [*self.tasks(), *(life.task for life in self.standalone.lives)]
+        return sum(
+            count_task_vcpus(task.task_definition)
+            for task in tasks
+            if task.last_status != STOPPED
+            and task.instance is None
+            and (task.provider or ON_DEMAND) == provider
+        )
+
+    def exceeds_quota(self, provider: str, task_definition: Mapping[str, Any]) -> bool:
+        """Return whether one more Fargate task would exceed the account's vCPU quota."""
+        vcpus = self.count_vcpus(provider or ON_DEMAND) + count_task_vcpus(task_definition)
+        return vcpus > self.world.quotas.fargate_vcpus
 
     def task_at(self, address: str) -> str:
         """Return the ARN of the task that's running at this address. Raises ``LookupError``."""

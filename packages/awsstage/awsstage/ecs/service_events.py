@@ -102,9 +102,11 @@ class ServiceEvents:
         name = "TASKSET_STEADY_STATE" if task_set else "SERVICE_STEADY_STATE"
         self.add_if_changed(f"steady {task_set}", text, name)
 
-    def placed(self, task_set: str, provider: str, *, is_placed: bool) -> None:
+    def placed(
+        self, task_set: str, provider: str, *, is_placed: bool, reason: str = NO_CAPACITY
+    ) -> None:
         """Report once that there's no capacity for a task. A successful placement resets this."""
-        text = f"{self._format_subject()} was unable to place a task. Reason: {NO_CAPACITY}"
+        text = f"{self._format_subject()} was unable to place a task. Reason: {reason}"
         detail: dict[str, Any] = {"reason": "RESOURCE:FARGATE"}
         if provider:
             arn = f"arn:aws:ecs:{REGION}:{ACCOUNT}:capacity-provider/{provider}"

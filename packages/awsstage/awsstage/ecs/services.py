@@ -17,7 +17,7 @@ from moto.ecs.exceptions import ECSException
 from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.ecs import placement
-from awsstage.ecs.capacity import choose_provider
+from awsstage.ecs.capacity import VCPU_LIMIT_REACHED, choose_provider
 from awsstage.ecs.deployment_configuration import ROLLING, get_strategy, parse_percentages
 from awsstage.ecs.hosts import AWSVPC, BRIDGE, EC2, Hosts, get_network_mode
 from awsstage.ecs.instances_file import InstancesFile
@@ -61,6 +61,9 @@ class TaskPlatform(Host, Protocol):
 
     def tasks(self) -> list[TaskRecord]:
         """Return every service's tasks."""
+
+    def exceeds_quota(self, provider: str, task_definition: Mapping[str, Any]) -> bool:
+        """Return whether one more Fargate task would exceed the account's vCPU quota."""
 
 
 class Deployment(Protocol):
@@ -415,6 +418,9 @@ class Service:
         staying = [task for task in self.tasks() if task.wanted and not task.leaving]
         same_task_set = [task for task in staying if task.task_set == task_set.id]
         provider = choose_provider(strategy, same_task_set) if strategy else ""
+        if self._platform.exceeds_quota(provider, task_set.task_definition):
+            self.events.placed(task_set.id, provider, is_placed=False, reason=VCPU_LIMIT_REACHED)
+            return None
         places = self._list_available_places(task_set, provider)
         self.events.placed(task_set.id, provider, is_placed=bool(places))
         if not places:

@@ -10,6 +10,7 @@ from moto.ecs.exceptions import ECSException
 from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import ACCOUNT, REGION
 from awsstage.ecs import placement
+from awsstage.ecs.capacity import VCPU_LIMIT_REACHED
 from awsstage.ecs.tasks import notices
 from awsstage.ecs.tasks.life import TaskLife
 from awsstage.ecs.tasks.record import TaskRecord
@@ -64,6 +65,8 @@ class StandaloneTasks:
             raise ECSException("InvalidParameterException", "A Fargate task needs a subnet.")
         ecs = world.client("ecs")
         definition = ecs.describe_task_definition(taskDefinition=request["taskDefinition"])
+        if self._scheduler.exceeds_quota("", definition["taskDefinition"]):
+            raise ECSException("ClientException", VCPU_LIMIT_REACHED)
         cluster = cluster_arn.rpartition("/")[2]
         number = self._scheduler.next()
         task = TaskRecord(

@@ -3,6 +3,7 @@
 Everything that invokes a function in moto (the API, SNS, EventBridge) ends in
 ``LambdaFunction.invoke``; Step Functions comes through :meth:`LambdaEngine.invoke`. When
 invocations of one function overlap, another environment is started, up to its reserved concurrency.
+Functions without a reservation share what is left of the account's quota.
 """
 
 from __future__ import annotations
@@ -103,7 +104,23 @@ class LambdaEngine:
         wrap_moto_method(
             STSBackend, "get_caller_identity", "self access_key_id region", self._identity
         )
-        install_account_settings()
+        names = "self function_name reserved_concurrency"
+        wrap_moto_method(LambdaBackend, "put_function_concurrency", names, self._reserve)
+        install_account_settings(self.world)
+
+    def _reserve(self, original: Any, _: Any, function_name: str, reserved_concurrency: Any) -> Any:
+        """Refuse a reservation that leaves too little for the other functions."""
+        from moto.awslambda.exceptions import InvalidParameterValueException
+
+        quota = self.world.quotas.concurrent_executions
+        minimum = min(quota, _MIN_UNRESERVED)
+        reservations = _list_reservations() | {function_name: int(reserved_concurrency)}
+        if quota - sum(reservations.values()) < minimum:
+            raise InvalidParameterValueException(
+                "Specified ReservedConcurrentExecutions for function decreases account's "
+                f"UnreservedConcurrentExecution below its minimum value of [{minimum}]."
+            )
+        return original(function_name, reserved_concurrency)
 
     def _identity(
         self, original: Any, _: Any, access_key_id: str, region: str
@@ -238,9 +255,15 @@ class LambdaEngine:
             return build_service_failure("Lambda.ServiceException", "Lambda is unavailable")
         if self._is_waking(function.function_name):
             return build_service_failure(_PENDING, _INITIALIZING)
-        name, reserved = function.function_name, function.reserved_concurrency
+        name, reservations = function.function_name, _list_reservations()
         with self._lock:
-            if reserved is not None and self._concurrent[name] >= int(reserved):
+            if name in reservations:
+                running, limit = self._concurrent[name], reservations[name]
+            else:
+                running = sum(n for one, n in self._concurrent.items() if one not in reservations)
+                limit = self.world.quotas.concurrent_executions - sum(reservations.values())
+            if running >= limit:
+                self.world.events.say("throttle", f"{name} was throttled", function=name)
                 return build_service_failure(_THROTTLED, "Rate Exceeded.")
             self._concurrent[name] += 1
         try:
@@ -368,13 +391,22 @@ def _report(
 # Lambda.
 
 
-CONCURRENCY_LIMIT = 1_000
-"""Concurrent executions of an account that asked for no more (AWS Lambda Developer Guide, "Lambda
-quotas")."""
+_MIN_UNRESERVED = 100
+"""AWS Lambda Developer Guide, "Configuring reserved concurrency for a function". In an account with
+a lower quota, the error names that quota instead (aws-samples/alarm-context-tool, issue 2)."""
 _CODE_SIZES = {"TotalCodeSize": 75 << 30, "CodeSizeUnzipped": 250 << 20, "CodeSizeZipped": 50 << 20}
 
 
-def install_account_settings() -> None:
+def _list_reservations() -> dict[str, int]:
+    """Return the reserved concurrency of each function that has one."""
+    from moto.awslambda.models import lambda_backends
+
+    entries = list(lambda_backends[ACCOUNT][REGION]._lambdas._functions.items())
+    reserved = {name: entry["latest"].reserved_concurrency for name, entry in entries}
+    return {name: int(count) for name, count in reserved.items() if count is not None}
+
+
+def install_account_settings(world: World) -> None:
     """Let moto answer it."""
     from moto.awslambda import urls
     from moto.awslambda.responses import LambdaResponse
@@ -382,17 +414,17 @@ def install_account_settings() -> None:
     class Responses(LambdaResponse):
         def get_account_settings(self) -> str:
             """GetAccountSettings."""
-            return json.dumps(_settings(list(self.backend.list_functions())))
+            return json.dumps(_settings(world, list(self.backend.list_functions())))
 
     path = "{0}/2016-08-19/account-settings/?$"
     urls.url_paths[path] = Responses.dispatch  # ty: ignore[invalid-assignment] # as moto does
 
 
-def _settings(functions: list[Any]) -> dict[str, Any]:
-    reserved = sum(int(each.reserved_concurrency or 0) for each in functions)
+def _settings(world: World, functions: list[Any]) -> dict[str, Any]:
+    quota, reserved = world.quotas.concurrent_executions, sum(_list_reservations().values())
     left = {
-        "ConcurrentExecutions": CONCURRENCY_LIMIT,
-        "UnreservedConcurrentExecutions": CONCURRENCY_LIMIT - reserved,
+        "ConcurrentExecutions": quota,
+        "UnreservedConcurrentExecutions": quota - reserved,
     }
     size = sum(int(each.code_size) for each in functions)
     return {

@@ -47,6 +47,7 @@ from quorumshift.install.edits import (
 )
 from quorumshift.install.lambda_memory import warn_of_less_memory
 from quorumshift.install.obstacles import explain_dashboard_conflict
+from quorumshift.install.reservations import fit_reservations
 from quorumshift.install.service_stacks import ServiceStacks
 from quorumshift.install.stacks import Prepared, StackFailed
 from quorumshift.report.wrapping import get_page_width, wrap_with_prefix
@@ -104,6 +105,8 @@ class _Installation:
         if obstacles:
             return installer.refuse(obstacles)
         stacks = [replace(installer.keep_outside_tags(stack), hosted_zone=zone) for stack in stacks]
+        lambdas, find = self._service.client("lambda"), self._installed.find_working
+        stacks = [fit_reservations(stack, find(stack.name), lambdas) for stack in stacks]
         return self._change_stacks(stacks, failed_creations)
 
     def _show_config_changes(self) -> None:

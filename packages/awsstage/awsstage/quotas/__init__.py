@@ -1,0 +1,1 @@
+"""An account's quotas: their values, and the services that report and enforce them."""
