@@ -7,6 +7,7 @@ from quorumshift.doctor.checks import Checklist, PendingStacks, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.images import read_first_image
 from quorumshift.doctor.queries import Aws, Facts, query
+from quorumshift.doctor.quotas import warn_of_unknown_quota
 from quorumshift.doctor.service import read_service
 
 _QUOTA_CODES = {
@@ -43,7 +44,7 @@ def check_build_quota(
     """Check that at least one build may run. A guard for an existing service works without."""
     name, quota = "CodeBuild quota", facts[read_build_quota]
     if quota.unknown:
-        checks.skip(quota.unknown, name)
+        warn_of_unknown_quota(checks, name, quota.unknown)
     elif quota.value:
         code, builds = quota.value
         checks.require_or_warn(

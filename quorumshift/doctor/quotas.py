@@ -168,9 +168,13 @@ def check_network_quotas(
 
 def _require_usage(checks: Checklist, name: str, fact: QueryResult[Usage]) -> Usage | None:
     if fact.value is None:
-        finding = f"cannot tell whether the service fits ({fact.unknown})"
-        checks.warn(name, finding, "check the quota and its usage in the Service Quotas console")
+        warn_of_unknown_quota(checks, name, fact.unknown)
     return fact.value
+
+
+def warn_of_unknown_quota(checks: Checklist, name: str, reason: str) -> None:
+    finding = f"cannot tell whether the service fits ({reason})"
+    checks.warn(name, finding, "check the quota and its usage in the Service Quotas console")
 
 
 @check("limits")
@@ -180,8 +184,8 @@ def check_concurrency(
     """Report whether new functions get their reserved concurrency, which they can do without."""
     name, unreserved = "concurrent executions", facts[read_unreserved]
     if not expected.reserved or any(function.value for function in facts[read_functions].values()):
-        checks.not_applicable("no concurrency has to be reserved", name)
-    elif unreserved.value is None:
+        return
+    if unreserved.value is None:
         checks.skip(unreserved.unknown or "Lambda did not report the account's quota", name)
     elif unreserved.value - expected.reserved >= MIN_UNRESERVED_CONCURRENCY:
         finding = f"the account has {unreserved.value:,} unreserved"

@@ -339,11 +339,10 @@ def test_a_custom_checks_lambda_function_must_be_active_and_reachable_from_the_v
     assert "no VPC endpoint for lambda" in bad["network/way out of functions"].seen
 
 
-def test_cluster_bootstrap_without_nat_requires_a_dynamodb_endpoint() -> None:
-    raft = replace(EXPECTED.raft, bootstrap_port=2381)
-    expected = replace(EXPECTED, configuration=replace(EXPECTED.configuration, raft=raft))
-    bad = find_checks_in_state(CheckState.FAIL, fit(**ENDPOINTS_WITHOUT_NAT), expected)
-    assert "no VPC endpoint for dynamodb" in bad["network/way out of functions"].seen
+def test_functions_without_nat_need_a_dynamodb_endpoint_for_the_recovery_lock() -> None:
+    endpoints = {name: endpoint for name, endpoint in ENDPOINTS.items() if name != "dynamodb"}
+    facts = replace(fit(**ENDPOINTS_WITHOUT_NAT), endpoints=QueryResult(endpoints))
+    assert "no VPC endpoint for dynamodb" in run_checks(facts)["network/way out of functions"].seen
 
 
 def test_without_credentials_the_identity_check_fails_and_other_groups_are_skipped() -> None:

@@ -68,7 +68,9 @@ def create(account, terminal):
 
 def switch_to_the_cdk_and_back(account, terminal):
     from awsstage.cloudformation.provision import bootstrap
+    from awsstage.quotas.values import RAISED
 
+    account.world.quotas = RAISED  # the CDK always reserves concurrency
     before = account.list_physical_ids(), account.list_tasks()
     bootstrap(account.world)
     terminal.update_stacks()
