@@ -99,7 +99,7 @@ def run_scenarios(service, terminal):
 @contextlib.contextmanager
 def install_starter(engine, folder, **variables):
     """Yield the service, whose tasks get these variables, and its operator's terminal."""
-    from awsstage.quotas.values import RAISED
+    from awsstage.core.quotas import RAISED
     from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
     from tests.service_lifecycle.service import SETTINGS
 

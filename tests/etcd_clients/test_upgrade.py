@@ -117,7 +117,7 @@ def upgrade(service, terminal):
 
 
 def main(engine, folder):
-    from awsstage.quotas.values import RAISED
+    from awsstage.core.quotas import RAISED
     from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
     from tests.service_lifecycle.service import SETTINGS
 

@@ -120,7 +120,7 @@ def check_a_deleted_table_is_rebuilt(account, terminal, hold):
 
 
 def main(folder):
-    from awsstage.quotas.values import RAISED
+    from awsstage.core.quotas import RAISED
     from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
 
     old_release, terminal = check_out(RELEASE_0_9_0, folder), Terminal(folder)

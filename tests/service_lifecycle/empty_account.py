@@ -5,9 +5,9 @@ from contextlib import contextmanager
 
 from awsstage.cloudwatch.alarms import AlarmEngine
 from awsstage.codedeploy.engine import CodeDeployEngine
+from awsstage.core.quotas import NEW_ACCOUNT, Quotas
 from awsstage.core.world import ACCOUNT, REGION
 from awsstage.elb.engine import BalancerEngine
-from awsstage.quotas.values import NEW_ACCOUNT, Quotas
 from awsstage.server import EmbeddedAws
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.programs.stand_in_build import StandInBuilder

@@ -68,7 +68,7 @@ def create(account, terminal):
 
 def switch_to_the_cdk_and_back(account, terminal):
     from awsstage.cloudformation.provision import bootstrap
-    from awsstage.quotas.values import RAISED
+    from awsstage.core.quotas import RAISED
 
     account.world.quotas = RAISED  # the CDK always reserves concurrency
     before = account.list_physical_ids(), account.list_tasks()

@@ -80,7 +80,7 @@ def wait_for_repair(terminal):
 
 def main(engine, folder):
     from awsstage.cloudformation.provision import bootstrap
-    from awsstage.quotas.values import RAISED
+    from awsstage.core.quotas import RAISED
     from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
     from tests.service_lifecycle.service import SETTINGS
 

@@ -17,9 +17,9 @@ import pytest
 from botocore.exceptions import ClientError
 
 from awsstage.core.calls import CallLog
+from awsstage.core.quotas import NEW_ACCOUNT
 from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.lambdas.engine import LambdaEngine
-from awsstage.quotas.values import NEW_ACCOUNT
 from awsstage.server import EmbeddedAws
 from awsstage.testing.plugin import Functions
 from awsstage.testing.resources import make_role

@@ -16,8 +16,8 @@ from pathlib import Path
 from typing import Any
 
 from awsstage.codebuild.builds import Builder
+from awsstage.core.quotas import NEW_ACCOUNT
 from awsstage.core.world import Event
-from awsstage.quotas.values import NEW_ACCOUNT
 from awsstage.stage import Stage
 from quorumshift.names import Names
 from quorumshift.report.wrapping import format_log_line
@@ -68,8 +68,8 @@ def play_empty(
         )
         _show_connection(stage, tell, put)
         tell(
-            "Then run `quorumshift init` and `quorumshift install` in a folder with a Dockerfile, "
-            "or add `--server etcd` to `init`. After that, you can deploy the image tags v2 "
+            "Then run `quorumshift init` and `quorumshift install` in a Git repository with a "
+            "Dockerfile, or add `--server etcd` to `init`. Then you can deploy the image tags v2 "
             "(healthy) and bad (crashes). Press Ctrl-C to quit."
         )
         _stay_up(stage, tell)

@@ -238,7 +238,7 @@ REASONS_BY_FUNCTION: Mapping[str, Mapping[str, str]] = {
         "states:DescribeExecution": "finds out which call of the hook had started the handover",
     },
     "Recover": {
-        **dict.fromkeys(_RECOVER_ACTIONS, _MANUAL_RECOVERY),
+        **dict.fromkeys(map(strip_grant_suffix, _RECOVER_ACTIONS), _MANUAL_RECOVERY),
         **dict.fromkeys(READ_SECRET, _DATABASE),
     },
     "Reconcile": {

@@ -13,7 +13,7 @@ import botocore.session
 
 from awsstage.core.block import Block
 from awsstage.core.processes import Spawner
-from awsstage.quotas.values import RAISED, Quotas
+from awsstage.core.quotas import RAISED, Quotas
 
 REGION = "us-east-1"
 ACCOUNT = "123456789012"

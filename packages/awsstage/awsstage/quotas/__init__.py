@@ -1,1 +1,1 @@
-"""An account's quotas: their values, and the services that report and enforce them."""
+"""Service Quotas, and the usage that counts against each quota."""
