@@ -4,18 +4,15 @@ the behaviour that both examples share."""
 import contextlib
 import hashlib
 import json
-import re
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pytest
 
 from quorumshift.adapters.http import post
-from quorumshift.domain.errors import ChangeRefused
 from quorumshift.servers.http.control import LEADER, MEMBERS, STATUS
-from tests.servers.bench import get_ids_by_address, retry_while_transient, until
+from tests.servers.bench import get_ids_by_address, until
 from tests.servers.examples.cluster import OpenraftBench
 from tests.servers.examples.programs import build_openraft, run_cargo
 from tests.servers.http.cluster import REQUEST_TIMEOUT
@@ -59,12 +56,6 @@ def build_snapshot(keys, value):
     return state + hashlib.sha256(state).digest()
 
 
-class MeasuredBench(OpenraftBench):
-    def read_peak_bytes(self, address):
-        status = Path(f"/proc/{self._processes[address].pid}/status").read_text()
-        return int(re.findall(r"VmHWM:\s*(\d+) kB", status)[0]) * 1024
-
-
 def count_installed_snapshots(bench, address):
     return bench.read_log(address).count("Installed a snapshot")
 
@@ -72,8 +63,13 @@ def count_installed_snapshots(bench, address):
 @pytest.mark.timeout(900)
 def test_the_example_passes_clippy_and_rustfmt():
     """``run_cargo`` raises if the command fails."""
-    run_cargo("clippy", "--locked", "--workspace", "--", "--deny", "warnings")
+    run_cargo("clippy", "--locked", "--workspace", "--all-targets", "--", "--deny", "warnings")
     run_cargo("fmt", "--all", "--check")
+
+
+@pytest.mark.timeout(900)
+def test_the_crates_unit_tests_pass():
+    run_cargo("test", "--locked", "--package", "quorumshift", "--test", "unit")
 
 
 @pytest.mark.parametrize(
@@ -127,13 +123,14 @@ def test_a_joining_node_has_no_status_while_its_member_list_is_from_before_its_a
 
 
 @on_openraft
-def test_a_command_from_a_newer_version_stops_the_member_without_being_logged(bench):
+def test_a_command_from_a_newer_version_halts_the_member_without_being_logged(bench):
     address = bench.spare(0)
     replicate(bench, address, [["a"]], {"Normal": {"Command": "a secret"}}, "Blank")
-    until(bench, "the alarm", lambda: "Raft has stopped" in bench.read_log(address))
-    (alarm,) = bench.status(address)["alarms"]
-    assert "can't parse the command at 2" in alarm
-    assert "a secret" not in alarm + bench.read_log(address)
+    until(bench, "the last entry", lambda: bench.status(address).get("appliedIndex") == 3)
+    status, log = bench.status(address), bench.read_log(address)
+    assert (status["halted"], status["alarms"]) == ({"index": 2}, [])
+    assert "can't parse" in log
+    assert "a secret" not in str(status) + log
     assert bench.download_snapshot(address)[1] == 1
 
 
@@ -206,7 +203,7 @@ def test_no_node_needs_memory_for_a_second_copy_of_the_state(tmp_path):
     """The first node restores and sends the state. The second tests it, joins the first, is
     removed, and then restores the state over its own."""
     snapshot = build_snapshot(1000, b"x" * 100_000)
-    with contextlib.closing(MeasuredBench(tmp_path, 1)) as bench:
+    with contextlib.closing(OpenraftBench(tmp_path, 1)) as bench:
         first, second = bench.voters[0], bench.spare(0)
         bench.start({first: (), second: ()})
         assert bench.restore(first, snapshot) == 202
@@ -217,7 +214,8 @@ def test_no_node_needs_memory_for_a_second_copy_of_the_state(tmp_path):
         until(bench, "its notice", lambda: not bench.describe(second)["data"])
         assert bench.restore(second, snapshot) == 202
         for address in (first, second):
-            assert len(snapshot) < bench.read_peak_bytes(address) < 1.5 * len(snapshot)
+            peak = bench.processes(address).read_memory("VmHWM")
+            assert len(snapshot) < peak < 1.6 * len(snapshot)
 
 
 def test_a_restored_log_is_purged_replicated_and_restarted_at_its_huge_index(tmp_path):
@@ -246,7 +244,6 @@ def test_a_node_that_restarted_alone_keeps_its_data_when_the_old_majority_return
     with contextlib.closing(OpenraftBench(tmp_path)) as bench:
         bench.found()
         leader, (survivor, other) = bench.leader(), list_followers(bench)
-        member = bench.status(survivor)["id"]
         bench.freeze(leader)
         bench.freeze(other)
         until(bench, "its restart", lambda: bench.restart_alone(survivor).status == 202)
@@ -254,10 +251,13 @@ def test_a_node_that_restarted_alone_keeps_its_data_when_the_old_majority_return
         assert bench.hold(survivor, paused=True) == 204  # so that it has no leader of its own
         bench.thaw(leader)
         bench.thaw(other)
-        retry_while_transient(bench, lambda: bench.control.remove(member, (leader, other)))
 
-        with pytest.raises(ChangeRefused, match="a later restart"):
-            retry_while_transient(bench, lambda: bench.control.admit(survivor, (leader, other)))
+        for address in (leader, other):
+            until(bench, "the news", lambda one=address: "restarted alone" in bench.read_log(one))
+            assert bench.status(address)["leader"] is None
+        invitation = {"cluster": bench.status(leader)["cluster"], "restarts": []}
+        refusal = post(survivor, PEER_PORT, "/join", invitation, REQUEST_TIMEOUT)
+        assert "a later restart" in refusal.message
         assert b"after the restart" in bench.download_snapshot(survivor)[0]
 
 

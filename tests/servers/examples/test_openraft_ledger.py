@@ -14,9 +14,10 @@ from pathlib import Path
 
 import pytest
 
+from quorumshift.adapters.http import post
 from quorumshift_rehearsal.samples import ROOT
 from tests.servers.bench import until, write_in_background
-from tests.servers.examples.cluster import KV_PORT, ExampleBench
+from tests.servers.examples.cluster import BOOTSTRAP_PORT, KV_PORT, ExampleBench
 from tests.servers.examples.programs import OPENRAFT
 from tests.servers.handover import HandoverDriver
 from tests.servers.member_ids import list_followers
@@ -112,20 +113,47 @@ def test_a_panic_while_loading_a_snapshot_leaves_the_task_ready_for_another(ledg
     assert ledger.restore(spare, ledger.download_snapshot(ledger.leader())[0]) == 202
 
 
-def test_an_entry_that_panics_stops_raft_but_the_data_can_still_be_restored(ledger):
-    """If the processes exited instead, ECS would delete every copy of the data."""
-    leader, spare = ledger.leader(), ledger.spare(0)
+def test_a_state_that_a_panic_left_half_changed_is_rebuilt(ledger):
+    leader = ledger.leader()
     ledger.deposit(leader, "a", 5)
     assert ledger.deposit(leader, "poison", 1)[0] == 503
-    until(ledger, "the alarm", lambda: ledger.status(leader)["alarms"])
+    assert "halted" in ledger.status(leader)
+    assert json.loads(ledger.download_snapshot(leader)[0][:-32]) == {"a": 5}
 
-    status = ledger.status(leader)
-    assert "the state machine panicked" in status["alarms"][0]
-    assert status["leader"] is None
-    refusal = ledger.restart_alone(leader)
-    assert refusal.status == 409
-    assert ledger.restore(spare, ledger.download_snapshot(leader)[0]) == 202
-    assert ledger.balance(spare, "a") == 5
+
+def test_each_node_serves_a_local_route_itself_even_without_a_quorum(ledger):
+    leader, (follower, other) = ledger.leader(), list_followers(ledger)
+    ledger.deposit(leader, "a", 5)
+    ledger.compute_checksums(leader, ledger.voters)  # so that the follower has applied the deposit
+    for address in (leader, other):
+        ledger.crash(address)
+
+    code, (status, balance) = ledger.send(follower, "GET", "/local")
+    assert (code, status["id"], balance) == (200, ledger.status(follower)["id"], 5)
+    assert {member["address"] for member in status["members"]} == set(ledger.voters)
+
+
+def test_a_leaders_job_moves_with_the_leadership(ledger):
+    old, (new, _) = ledger.leader(), list_followers(ledger)
+    until(ledger, "the job", lambda: "the job has started" in ledger.read_log(old))
+    ledger.make_leader(new)
+    until(ledger, "its end", lambda: "the job was cancelled" in ledger.read_log(old))
+    until(ledger, "the next job", lambda: "the job has started" in ledger.read_log(new))
+    assert "the job was cancelled" not in ledger.read_log(new)
+
+
+def test_supervisor_answers_for_a_program_that_dies_before_it_serves(ledger, tmp_path):
+    node, _ = list_followers(ledger)
+    name = ledger.describe(node)["node"]
+    (tmp_path / "fail-at-startup").touch()
+    ledger.crash_server(node)
+    until(ledger, "the loop", lambda: ledger.status(node).get("stuck") == "crashLoop")
+    assert ledger.request(node, "GET", "/ready")[0] == 200
+    assert ledger.describe(node)["data"]
+
+    for task, status in (("another-task", 409), (name, 202)):
+        assert post(node, BOOTSTRAP_PORT, "/retire", {"node": task}, 30).status == status
+    assert ledger.wait_for_exit(node) != 0
 
 
 def test_a_command_that_no_member_could_parse_never_reaches_the_log(ledger):

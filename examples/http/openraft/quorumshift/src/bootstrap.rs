@@ -10,10 +10,12 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::StateMachine;
+use crate::folder::Identity;
 use crate::http::{Problem, refuse, retry_later};
 use crate::node::Node;
-use crate::peers::{FAILURE_TIMEOUT, View};
-use crate::types::{Incarnation, Location};
+use crate::peers::{FAILURE_TIMEOUT, Standing, View};
+use crate::status::insert;
+use crate::types::{Incarnation, Location, Stuck};
 
 #[derive(Deserialize)]
 struct Bootstrap {
@@ -32,11 +34,23 @@ pub fn routes<M: StateMachine>() -> Router<Arc<Node<M>>> {
 }
 
 async fn describe_node<M: StateMachine>(State(node): State<Arc<Node<M>>>) -> Json<Value> {
-    let mut reply = json!({"node": node.id, "data": node.has_data(), "fresh": node.is_fresh()});
-    if let Some(restored) = &*node.restored.lock().unwrap() {
-        reply["restored"] = json!(restored);
-    }
-    Json(reply)
+    let (restarts, stuck) = (node.link.briefing.crashes.total, node.member().stuck());
+    Json(describe(node.folder.identity(), node.has_data(), node.is_fresh(), restarts, stuck))
+}
+
+/// The response to `/member`, from the server or the supervisor.
+pub fn describe(
+    identity: Identity,
+    data: bool,
+    fresh: bool,
+    restarts: u32,
+    stuck: Option<Stuck>,
+) -> Value {
+    let mut reply =
+        json!({"node": identity.id, "data": data, "fresh": fresh, "restarts": restarts});
+    insert(&mut reply, "restored", identity.restored);
+    insert(&mut reply, "stuck", stuck);
+    reply
 }
 
 async fn bootstrap<M: StateMachine>(
@@ -59,12 +73,13 @@ async fn start_cluster<M: StateMachine>(
     }
     let _lifecycle = node.lifecycle.lock().await;
     let member = node.member();
-    if member.id != node.id
-        || member.incarnation.get_or_init(|| Incarnation::first(cluster.clone())).cluster != cluster
-    {
+    if member.id != node.id || !member.adopt(&Incarnation::first(cluster))? {
         return Err(refuse("this task has already been in another cluster"));
     }
-    member.is_founder.store(true, SeqCst);
+    member.log.update(|record| record.is_founder = true)?;
+    if member.standing() != Standing::Running {
+        return Err(retry_later("this node's server has just restarted"));
+    }
     let voters = nodes.into_iter().map(|Task { address, node }| (node, Location { address }));
     // openraft refuses if the request is a repeat, or if a peer got it first and has asked for
     // this node's vote. In both cases the cluster has already started.
@@ -78,8 +93,8 @@ async fn start_cluster<M: StateMachine>(
 
 /// Forms a cluster of the founders on the command line, once all of them are running and none has
 /// seen a cluster. The first to start it brings in the others.
-pub async fn found_local_cluster<M: StateMachine>(node: &Node<M>) {
-    let settings = &node.settings;
+pub async fn found_local_cluster<M: StateMachine>(node: Arc<Node<M>>) {
+    let settings = node.settings;
     while !settings.founders.is_empty() && node.is_fresh() {
         let tasks = join_all(settings.founders.iter().map(|&address| async move {
             let view = View::fetch(settings, address, FAILURE_TIMEOUT).await?;
@@ -87,7 +102,7 @@ pub async fn found_local_cluster<M: StateMachine>(node: &Node<M>) {
         }));
         if let Some(nodes) = tasks.await.into_iter().collect::<Option<Vec<_>>>()
             && let Some(cluster) = nodes.iter().map(|task| task.node.clone()).min()
-            && let Err(problem) = start_cluster(node, Bootstrap { cluster, nodes }).await
+            && let Err(problem) = start_cluster(&node, Bootstrap { cluster, nodes }).await
         {
             eprintln!("Cannot start the cluster: {}", problem.1);
         }

@@ -16,7 +16,7 @@ const MAX_STATUS_LENGTH: usize = 160;
 
 /// A state's checksum in each format that a release can compute. The values are hashed, so that
 /// they fit into a header and reveal nothing about the data.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Checksums(BTreeMap<String, String>);
 
 impl Checksums {

@@ -13,8 +13,11 @@ use serde_json::value::to_raw_value;
 use tokio::time::timeout;
 
 use crate::StateMachine;
+use crate::capacity::Shortage;
 use crate::http::Problem;
+use crate::machine::Condition;
 use crate::node::Node;
+use crate::status::Status;
 use crate::types::Proposal;
 
 /// How long a request waits for a leader or a quorum. It's long enough for an election.
@@ -39,6 +42,7 @@ struct Attempt {
 }
 
 #[derive(Debug)]
+#[non_exhaustive]
 pub enum Unavailable {
     /// This node isn't the leader. The call had no effect.
     NotLeader,
@@ -46,6 +50,12 @@ pub enum Unavailable {
     UnknownOutcome,
     /// The command can't be converted to JSON and back. The call had no effect.
     InvalidCommand(serde_json::Error),
+    /// The command's JSON has more than this many bytes. The call had no effect.
+    TooLarge(usize),
+    /// The leader has no room for more writes. The call had no effect.
+    Full(Shortage),
+    /// The state machine can't apply the command at this index. The call had no effect.
+    Halted(u64),
 }
 
 impl<M: StateMachine> Cluster<M> {
@@ -56,18 +66,32 @@ impl<M: StateMachine> Cluster<M> {
     /// Replicates the command, and returns what [`StateMachine::apply`] returned on this node.
     pub async fn write(&self, command: M::Command) -> Result<M::Output, Unavailable> {
         let json = to_raw_value(&command).map_err(Unavailable::InvalidCommand)?;
-        // JSON turns NaN into null, for example. Such an entry would stop every member.
+        let (capacity, bytes) = (&self.node.capacity, json.get().len());
+        if bytes > capacity.max_command as usize {
+            return Err(Unavailable::TooLarge(capacity.max_command as usize));
+        }
+        let room = timeout(TIMEOUT, capacity.commands.acquire_many(bytes as u32)).await;
+        let _room = room.map_err(|_| self.refuse())?;
+        // JSON turns NaN into null, for example. Such an entry would halt every member.
         serde_json::from_str::<M::Command>(json.get()).map_err(Unavailable::InvalidCommand)?;
         let member = self.node.member();
         let _gate = member.gate.read().await;
-        if !member.is_leader(&member.metrics()) {
+        if !member.leads() {
             return Err(self.refuse());
+        }
+        self.require_state(member.machine.condition())?;
+        if capacity.shortage().is_none() && capacity.count_write(bytes as u64) {
+            self.node.measure();
+        }
+        if let Some(shortage) = capacity.shortage() {
+            return Err(Unavailable::Full(shortage));
         }
         self.attempt.writes.fetch_add(1, SeqCst);
         match timeout(TIMEOUT, member.raft.client_write(Proposal::Command(json.into()))).await {
             Ok(Ok(response)) => {
                 let output = response.data.value.and_then(|output| output.downcast().ok());
-                Ok(*output.expect("every command has an output"))
+                // The machine has halted, but a fixed release would apply the command.
+                output.map(|output| *output).ok_or(Unavailable::UnknownOutcome)
             }
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => {
                 self.attempt.writes.fetch_sub(1, SeqCst);
@@ -84,7 +108,31 @@ impl<M: StateMachine> Cluster<M> {
         if !matches!(confirmed.await, Ok(Ok(_))) || member.is_paused() {
             return Err(self.refuse());
         }
-        Ok(query(&member.machine.replica.read().await.state))
+        let contents = member.machine.contents.read().await;
+        self.require_state(member.machine.condition())?;
+        Ok(query(&contents.replica.as_ref().ok_or_else(|| self.refuse())?.state))
+    }
+
+    /// Runs `query` on this node's own copy, which may lack any number of acknowledged writes. It
+    /// needs no leader, so it suits metrics. Returns `None` while the state is being loaded.
+    pub async fn read_local<T>(&self, query: impl FnOnce(&M) -> T) -> Option<T> {
+        let member = self.node.member();
+        let contents = member.machine.contents.read().await;
+        contents.replica.as_ref().map(|replica| query(&replica.state))
+    }
+
+    /// Returns this node's view of the members and the leader.
+    pub fn status(&self) -> Status {
+        let member = self.node.member();
+        Status::of(&member, &member.metrics())
+    }
+
+    fn require_state(&self, condition: Condition) -> Result<(), Unavailable> {
+        match condition.halted {
+            Some(index) => Err(Unavailable::Halted(index)),
+            None if condition.is_loaded && !condition.is_closed => Ok(()),
+            None => Err(self.refuse()),
+        }
     }
 
     fn refuse(&self) -> Unavailable {
@@ -113,6 +161,19 @@ impl fmt::Display for Unavailable {
             Self::NotLeader => formatter.write_str("no leader is available"),
             Self::UnknownOutcome => formatter.write_str("the write may or may not have been made"),
             Self::InvalidCommand(error) => write!(formatter, "the command is invalid: {error}"),
+            Self::TooLarge(limit) => write!(formatter, "the command is larger than {limit} bytes"),
+            Self::Full(shortage) => {
+                write!(
+                    formatter,
+                    "the cluster is full, and refuses writes until it has more {shortage}"
+                )
+            }
+            Self::Halted(index) => {
+                write!(
+                    formatter,
+                    "the state machine has halted, because it can't apply entry {index}"
+                )
+            }
         }
     }
 }
@@ -122,8 +183,9 @@ impl std::error::Error for Unavailable {}
 impl IntoResponse for Unavailable {
     fn into_response(self) -> Response {
         let status = match self {
-            Self::NotLeader | Self::UnknownOutcome => StatusCode::SERVICE_UNAVAILABLE,
             Self::InvalidCommand(_) => StatusCode::INTERNAL_SERVER_ERROR,
+            Self::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
+            _ => StatusCode::SERVICE_UNAVAILABLE,
         };
         Problem(status, self.to_string()).into_response()
     }

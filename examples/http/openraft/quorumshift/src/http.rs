@@ -1,6 +1,6 @@
 //! HTTP requests to other nodes, and error responses.
 
-use std::{fmt::Display, net::SocketAddr, sync::LazyLock, time::Duration};
+use std::{fmt::Display, io, net::SocketAddr, sync::LazyLock, time::Duration};
 
 use axum::Json;
 use axum::body::{Body, to_bytes};
@@ -15,15 +15,23 @@ use crate::Error;
 
 const MAX_REPLY_BYTES: usize = 1 << 20;
 
-pub static CLIENT: LazyLock<Client<HttpConnector, Body>> = LazyLock::new(|| {
+type HttpClient = Client<HttpConnector, Body>;
+
+pub static CLIENT: LazyLock<HttpClient> = LazyLock::new(|| build_client(false));
+pub static GRPC_CLIENT: LazyLock<HttpClient> = LazyLock::new(|| build_client(true));
+
+fn build_client(is_http2: bool) -> HttpClient {
     let mut connector = HttpConnector::new();
     connector.set_nodelay(true);
     connector.set_connect_timeout(Some(Duration::from_millis(500)));
     // A snapshot has no time limit, so this is what detects that its recipient has vanished.
     connector.set_keepalive(Some(Duration::from_secs(5)));
     connector.set_keepalive_interval(Some(Duration::from_secs(2)));
-    Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector)
-});
+    Client::builder(TokioExecutor::new())
+        .pool_timer(TokioTimer::new())
+        .http2_only(is_http2)
+        .build(connector)
+}
 
 /// Posts JSON, and parses the reply.
 pub async fn call<T: DeserializeOwned>(
@@ -56,12 +64,18 @@ pub async fn send<T: DeserializeOwned>(request: Request<Body>) -> Result<T, Prob
     Err(if status == StatusCode::CONFLICT { refuse(reason) } else { retry_later(reason) })
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Problem(pub StatusCode, pub String);
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         (self.0, Json(json!({"error": self.1}))).into_response()
+    }
+}
+
+impl From<io::Error> for Problem {
+    fn from(error: io::Error) -> Self {
+        retry_later(format!("Cannot use this task's disk: {error}"))
     }
 }
 

@@ -9,10 +9,12 @@ use std::time::{Duration, Instant};
 use axum::body::Body;
 use tokio::time::sleep;
 
+use crate::capacity::PEAK_PERCENT;
 use crate::checksums::Checksums;
 use crate::http::{Problem, retry_later};
-use crate::machine::Snapshot;
+use crate::machine::{Image, Snapshot};
 use crate::member::{Member, list_voters};
+use crate::node::Node;
 use crate::snapshots::{self, Spooled};
 use crate::types::{Metrics, Position, Vote};
 use crate::{StateMachine, memory};
@@ -68,8 +70,10 @@ pub async fn delay_retry<M: StateMachine>(
     Err(retry_later("this node refused the previous snapshot, and is ready for a new one"))
 }
 
-/// Builds a new state beside the member's own, which stays in case the snapshot is unusable.
+/// Builds a new state beside the member's own, which stays in case the snapshot is unusable. If
+/// both don't fit into memory, it stays only on the disk.
 pub async fn load<M: StateMachine>(
+    node: &Node<M>,
     member: &Member<M>,
     leader: &Vote,
     meta: Position,
@@ -79,10 +83,16 @@ pub async fn load<M: StateMachine>(
     let (admission, metrics) = (member.admission(), member.metrics());
     let is_voter = member.has_joined(&metrics) && list_voters(&metrics).contains(&member.id);
     let expected = expected.filter(|_| is_voter || !admission.accepts_data_loss);
-    let file = snapshots::receive(&mut body.into_data_stream()).await;
+    let file = snapshots::receive(&node.folder.path, &mut body.into_data_stream()).await;
     let file = file
         .inspect_err(|error| eprintln!("Cannot receive the leader's snapshot: {error}"))
         .map_err(retry_later)?;
+    let usage = memory::measure_usage();
+    if node.capacity.exceeds(PEAK_PERCENT, usage + usage.max(file.state_bytes))
+        && let Some(state) = member.machine.unload().await
+    {
+        memory::free(state).await;
+    }
     let loaded = load_and_compare(file, expected).await;
     *admission.refusal.lock().unwrap() = loaded.is_err().then(|| Refusal {
         leader: leader.clone(),
@@ -98,16 +108,19 @@ pub async fn load<M: StateMachine>(
 async fn load_and_compare<M: StateMachine>(
     file: Spooled,
     expected: Option<Checksums>,
-) -> Result<Arc<M>, String> {
+) -> Result<Image<M>, String> {
     let state = file.load().await.map_err(|error| format!("it can't be loaded: {error}"))?;
-    let Some(expected) = expected else { return Ok(state) };
-    let reason = match Checksums::compute(&state).await {
-        Ok(found) if !found.contradicts(&expected) => return Ok(state),
-        Ok(_) => {
+    let found = Checksums::compute(&state).await.ok();
+    let reason = match (&found, expected) {
+        (_, None) => return Ok(Image::Received(state, file, found)),
+        (Some(ours), Some(theirs)) if !ours.contradicts(&theirs) => {
+            return Ok(Image::Received(state, file, found));
+        }
+        (Some(_), _) => {
             "it loads with a different checksum than the leader's data has. Either the leader's \
              `save` or this release's `load` loses something"
         }
-        Err(_) => "the checksum of the loaded state panicked",
+        (None, _) => "the checksum of the loaded state panicked",
     };
     memory::free(state).await;
     Err(reason.to_owned())

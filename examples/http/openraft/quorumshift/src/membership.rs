@@ -1,23 +1,21 @@
-//! The endpoints that report the member list and change it.
+//! The endpoints that change the member list and the leader.
 
 use std::{collections::BTreeSet, net::IpAddr, sync::Arc, time::Duration};
 
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
-use axum::response::{IntoResponse, Response};
-use axum::routing::{delete, get, post};
+use axum::routing::{delete, post};
 use axum::{Json, Router};
 use openraft::{ChangeMembers, Precondition};
 use serde::Deserialize;
-use serde_json::json;
 use tokio::time::{Instant, timeout_at};
 
-use crate::StateMachine;
 use crate::http::{self, Problem, not_the_leader, refuse, retry_later};
-use crate::member::{Member, describe_failure, is_committed, list_voters};
+use crate::member::{Member, is_committed, list_voters};
 use crate::node::Node;
 use crate::peers::{FAILURE_TIMEOUT, Invitation, View, is_majority_active};
 use crate::types::{Location, Metrics};
+use crate::{StateMachine, compaction, discovery};
 
 /// quorumshift needs a response within 0.9 seconds.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_millis(800);
@@ -30,51 +28,10 @@ type Outcome = Result<StatusCode, Problem>;
 
 pub fn routes<M: StateMachine>() -> Router<Arc<Node<M>>> {
     Router::new()
-        .route("/raft/status", get(report_status))
         .route("/raft/members", post(admit))
         .route("/raft/members/{id}/promote", post(promote))
         .route("/raft/members/{id}", delete(remove))
         .route("/raft/leader", post(transfer))
-}
-
-async fn report_status<M: StateMachine>(State(node): State<Arc<Node<M>>>) -> Response {
-    let member = node.member();
-    let metrics = member.metrics();
-    let has_refused = member.admission().has_refused_snapshot(&metrics);
-    let Some(incarnation) = member.incarnation.get().filter(|_| member.has_joined(&metrics)) else {
-        if !has_refused {
-            let reason = "this node isn't a member, and is waiting to be admitted";
-            return retry_later(reason).into_response();
-        }
-        let error = "this node refused the leader's snapshot, which it can't load without a loss";
-        let body = Json(json!({"error": error, "refusedSnapshot": true}));
-        return (StatusCode::SERVICE_UNAVAILABLE, body).into_response();
-    };
-    let voters = list_voters(&metrics);
-    let members = metrics.membership_config.nodes().map(|(id, location)| {
-        let role = if voters.contains(id) { "voter" } else { "learner" };
-        json!({"id": id, "address": location.address, "role": role})
-    });
-    let mut status = json!({
-        "id": member.id,
-        "cluster": incarnation.cluster,
-        "term": metrics.current_term,
-        "leader": member.find_live_leader(&metrics),
-        "lastIndex": metrics.last_log_index.unwrap_or(0),
-        "appliedIndex": metrics.last_applied.map_or(0, |entry| entry.index),
-        "members": members.collect::<Vec<_>>(),
-        "membersCommitted": is_committed(&metrics),
-        "alarms": describe_failure(&metrics).as_slice(),
-        "checksum": *member.machine.checksum.lock().unwrap(),
-        "hold": *member.hold.lock().unwrap(),
-    });
-    if let Some(term) = member.find_last_term(&metrics) {
-        status["lastTerm"] = term.into();
-    }
-    if has_refused {
-        status["refusedSnapshot"] = true.into();
-    }
-    Json(status).into_response()
 }
 
 #[derive(Deserialize)]
@@ -90,8 +47,8 @@ async fn admit<M: StateMachine>(
     Json(Applicant { address, accept_data_loss }): Json<Applicant>,
 ) -> Outcome {
     let leader = SettledLeader::require(node)?;
-    let (settings, location) = (&leader.node.settings, Location { address });
-    let incarnation = leader.member.incarnation.get().ok_or_else(not_the_leader)?.clone();
+    let (settings, location) = (leader.node.settings, Location { address });
+    let incarnation = leader.member.incarnation().ok_or_else(not_the_leader)?;
     let invitation = Invitation { incarnation, accept_data_loss };
     let invite =
         || http::call::<String>(settings.peer(address), "/join", &invitation, PROBE_TIMEOUT);
@@ -109,7 +66,7 @@ async fn admit<M: StateMachine>(
     }
     let id = invite().await?;
     // In a new cluster, the first entry may still be there. Without it, the node gets a snapshot.
-    _ = leader.member.compact_log().await;
+    _ = compaction::purge(&leader.member).await;
     leader.commit(Change::AddNodes([(id, location)].into()), None).await
 }
 
@@ -190,7 +147,7 @@ impl<M: StateMachine> SettledLeader<M> {
         if !is_committed(&metrics) {
             return Err(retry_later("the previous change is still in progress"));
         }
-        node.directory.remember(&View::of(&member));
+        discovery::remember(&node, &View::of(&member));
         Ok(Self { node, member, metrics, deadline: Instant::now() + RESPONSE_TIMEOUT })
     }
 
@@ -206,7 +163,7 @@ impl<M: StateMachine> SettledLeader<M> {
     }
 
     async fn is_majority_active(&self, ids: &BTreeSet<String>) -> bool {
-        let settings = &self.node.settings;
+        let settings = self.node.settings;
         is_majority_active(settings, &self.member, &self.metrics, ids, PROBE_TIMEOUT).await
     }
 
@@ -224,7 +181,7 @@ impl<M: StateMachine> SettledLeader<M> {
             let wait = member.raft.wait(None);
             wait.applied_index_at_least(Some(index), "membership").await.map_err(retry_later)?;
             let view = View::of(&member);
-            Ok(removed.map(|address| {
+            Ok::<_, Problem>(removed.map(|address| {
                 tokio::spawn(async move {
                     let peer = node.settings.peer(address);
                     http::call::<()>(peer, "/removed", &view, FAILURE_TIMEOUT).await

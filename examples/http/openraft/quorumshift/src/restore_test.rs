@@ -5,7 +5,7 @@
 
 use std::io::{self, ErrorKind};
 use std::sync::{Arc, atomic::Ordering::SeqCst};
-use std::{fmt::Display, time::Duration};
+use std::{fmt::Display, path::Path, time::Duration};
 
 use axum::body::{Body, HttpBody};
 use axum::response::{IntoResponse, Response};
@@ -43,10 +43,10 @@ async fn test_restore<M: StateMachine>(
     body: Body,
 ) -> Result<Json<Value>, Failure> {
     let _testing = node.testing.try_lock().map_err(|_| refuse("another test is running"))?;
-    let limit = memory::fetch_limit().await;
+    let limit = node.settings.memory_limit;
     require_room(&node, limit, body.size_hint().lower())?;
     let mut upload = body.into_data_stream();
-    let snapshot = match snapshots::receive(&mut upload).await {
+    let snapshot = match snapshots::receive(&node.folder.path, &mut upload).await {
         Ok(snapshot) => snapshot,
         Err(ReceiveError::Upload(reason)) => {
             return Err(Problem(StatusCode::BAD_REQUEST, reason.to_owned()).into());
@@ -58,15 +58,19 @@ async fn test_restore<M: StateMachine>(
     };
     require_room(&node, limit, snapshot.state_bytes)?; // the node may have joined by now
     tokio::select! {
-        outcome = load_twice::<M>(snapshot) => outcome,
+        outcome = load_twice::<M>(&node.folder.path, snapshot) => outcome,
         problem = watch(&node, limit) => Err(problem.into()),
     }
 }
 
-async fn load_twice<M: StateMachine>(snapshot: Spooled) -> Result<Json<Value>, Failure> {
+async fn load_twice<M: StateMachine>(
+    folder: &Path,
+    snapshot: Spooled,
+) -> Result<Json<Value>, Failure> {
     let state = snapshot.load::<M>().await.map_err(blame("load", "cannot load the snapshot"))?;
+    drop(snapshot);
     let loaded = compute_checksums(&state).await?;
-    let saved = snapshots::receive(&mut snapshots::stream(state).into_data_stream()).await;
+    let saved = snapshots::receive(folder, &mut snapshots::stream(state).into_data_stream()).await;
     let saved = saved.map_err(|error| match error {
         ReceiveError::Upload(_) => blame("save", "cannot save the state that it loaded")(error),
         ReceiveError::Disk(error) => describe_disk_error(&error).into(),
@@ -117,10 +121,10 @@ fn require_room<M: StateMachine>(
 /// Returns how many bytes the process may use, or why it can't run a test now.
 fn find_allowance<M: StateMachine>(node: &Node<M>, limit: Option<u64>) -> Result<u64, Problem> {
     let member = node.member();
-    if member.is_leader(&member.metrics()) {
+    if member.leads() {
         return Err(refuse("this node is the leader"));
     }
-    if node.is_restoring.load(SeqCst) || member.is_installing() {
+    if node.is_restoring.load(SeqCst) || member.loading.try_lock().is_err() {
         return Err(refuse("this node is restoring a snapshot"));
     }
     match (limit, node.holds_state()) {

@@ -1,9 +1,10 @@
-//! Sends and receives snapshots, without holding one in memory. A snapshot is what
+//! Sends, receives and stores snapshots, without holding one in memory. A node sends what
 //! [`StateMachine::save`] writes, followed by the SHA-256 hash of those bytes.
 
-use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
+use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
-use std::{env, fmt, fs::File, time::Duration};
+use std::{fmt, fs::File, time::Duration};
 
 use axum::body::{Body, BodyDataStream, Bytes};
 use futures_util::{StreamExt, stream};
@@ -12,6 +13,8 @@ use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tokio::{fs, io::AsyncWriteExt, runtime::Handle, time::timeout};
 
+use crate::database::Stored;
+use crate::folder::MemberFolder;
 use crate::types::generate_id;
 use crate::{StateMachine, memory};
 
@@ -56,9 +59,10 @@ impl Write for Pipe {
     }
 }
 
-/// A complete snapshot in a temporary file, whose hash has been verified.
+/// A complete snapshot in a temporary file, whose hash has been verified. Dropping it deletes the
+/// file.
 pub struct Spooled {
-    file: File,
+    path: PathBuf,
     pub state_bytes: u64,
 }
 
@@ -84,9 +88,10 @@ impl fmt::Display for ReceiveError {
 
 /// The state machine sees no byte before the hash is verified. A damaged length field could
 /// otherwise make it allocate more memory than the task has.
-pub async fn receive(chunks: &mut BodyDataStream) -> Result<Spooled, ReceiveError> {
-    let mut file = create_temporary_file().await?;
-    let (mut hasher, mut state_bytes) = (Sha256::new(), 0);
+pub async fn receive(folder: &Path, chunks: &mut BodyDataStream) -> Result<Spooled, ReceiveError> {
+    let path = folder.join(format!("spool-{}", generate_id()));
+    let mut file = fs::File::from_std(File::create_new(&path)?);
+    let (mut spooled, mut hasher) = (Spooled { path, state_bytes: 0 }, Sha256::new());
     let mut tail = Vec::new(); // the last bytes so far, which may turn out to be the hash
     let stalled = |_| ReceiveError::Upload("the upload stalled");
     while let Some(chunk) = timeout(STALL_TIMEOUT, chunks.next()).await.map_err(stalled)? {
@@ -95,13 +100,13 @@ pub async fn receive(chunks: &mut BodyDataStream) -> Result<Spooled, ReceiveErro
         tail.extend_from_slice(&chunk);
         let state = tail.drain(..tail.len().saturating_sub(HASH_BYTES));
         hasher.update(state.as_slice());
-        state_bytes += state.len() as u64;
+        spooled.state_bytes += state.len() as u64;
     }
     if hasher.finalize()[..] != tail {
         return Err(ReceiveError::Upload("the upload doesn't end with its SHA-256 hash"));
     }
     file.flush().await?;
-    Ok(Spooled { file: file.into_std().await, state_bytes })
+    Ok(spooled)
 }
 
 /// Reads the rest of an upload, and discards it.
@@ -109,34 +114,47 @@ pub async fn skip(mut chunks: BodyDataStream) {
     while let Ok(Some(Ok(_))) = timeout(STALL_TIMEOUT, chunks.next()).await {}
 }
 
-/// The file has no name, so its space is freed however the transfer ends.
-async fn create_temporary_file() -> io::Result<fs::File> {
-    let path = env::temp_dir().join(format!("snapshot-{}", generate_id()));
-    let mut options = fs::File::options();
-    let file = options.read(true).write(true).create_new(true).mode(0o600).open(&path).await;
-    let file = file.map_err(|error| {
-        let advice = format!("{}: {error}. Set TMPDIR to a writable folder", path.display());
-        io::Error::new(error.kind(), advice)
-    })?;
-    fs::remove_file(path).await?;
-    Ok(file)
+impl Spooled {
+    pub async fn load<M: StateMachine>(&self) -> io::Result<Arc<M>> {
+        load(&self.path, self.state_bytes).await
+    }
+
+    /// Moves the file into a member's folder. The caller adds what it knows about the state.
+    pub fn keep(self, folder: &MemberFolder) -> io::Result<Stored> {
+        let file = folder.name_snapshot();
+        std::fs::rename(&self.path, &file)?;
+        Ok(Stored { file: Some(file), bytes: self.state_bytes, ..Stored::default() })
+    }
 }
 
-impl Spooled {
-    /// Builds a new state. A panic in the state machine is returned as an error. If the future is
-    /// dropped, the state machine's next read fails.
-    pub async fn load<M: StateMachine>(mut self) -> io::Result<Arc<M>> {
-        let waiting = Arc::new(());
-        let caller = Arc::downgrade(&waiting);
-        let loading = spawn_blocking(move || {
-            memory::trim();
-            self.file.rewind()?;
-            let file = Cancellable { reader: self.file.take(self.state_bytes), caller };
-            let state = M::load(&mut BufReader::with_capacity(CHUNK_BYTES, file));
-            state.map(Arc::new).inspect_err(|_| memory::trim())
-        });
-        loading.await.map_err(|_| io::Error::other("the state machine panicked"))?
+impl Drop for Spooled {
+    fn drop(&mut self) {
+        _ = std::fs::remove_file(&self.path); // it's gone if it was kept
     }
+}
+
+/// Writes the state to a new file, and returns its size. A panic is returned as an error.
+pub async fn save<M: StateMachine>(state: Arc<M>, path: &Path) -> io::Result<u64> {
+    let mut writer = BufWriter::with_capacity(CHUNK_BYTES, File::create_new(path)?);
+    let saving = spawn_blocking(move || {
+        state.save(&mut writer)?;
+        Ok(writer.into_inner()?.metadata()?.len())
+    });
+    saving.await.map_err(|_| io::Error::other("the state machine panicked"))?
+}
+
+/// Builds a new state from a file's first `bytes`. A panic in the state machine is returned as an
+/// error. If the future is dropped, the state machine's next read fails.
+pub async fn load<M: StateMachine>(path: &Path, bytes: u64) -> io::Result<Arc<M>> {
+    let waiting = Arc::new(());
+    let file =
+        Cancellable { reader: File::open(path)?.take(bytes), caller: Arc::downgrade(&waiting) };
+    let loading = spawn_blocking(move || {
+        memory::trim();
+        let state = M::load(&mut BufReader::with_capacity(CHUNK_BYTES, file));
+        state.map(Arc::new).inspect_err(|_| memory::trim())
+    });
+    loading.await.map_err(|_| io::Error::other("the state machine panicked"))?
 }
 
 struct Cancellable<R> {

@@ -4,7 +4,7 @@
 //! can't vote in its place. It also names the incarnation, so the other survivors of a lost quorum
 //! can't disturb a node that has restarted alone.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, atomic::Ordering::SeqCst};
 use std::{io, marker::PhantomData, net::SocketAddr, time::Duration};
 
 use axum::body::Body;
@@ -23,9 +23,11 @@ use serde_json::{Value, json};
 
 use crate::checksums::{self, Checksums};
 use crate::http::{self, Problem, refuse, retry_later};
-use crate::machine::Snapshot;
+use crate::log::Log;
+use crate::machine::{Image, Snapshot};
 use crate::member::Member;
 use crate::node::{Node, run_to_completion};
+use crate::peers::Standing;
 use crate::types::{Incarnation, Location, Position, Types, Vote};
 use crate::{StateMachine, install, snapshots};
 
@@ -52,12 +54,18 @@ enum Message {
 }
 
 impl<T> Envelope<T> {
-    fn open<M: StateMachine>(self, member: &Member<M>) -> Result<T, Problem> {
+    fn open<M: StateMachine>(self, node: &Node<M>, member: &Member<M>) -> Result<T, Problem> {
         if self.to != member.id {
             return Err(refuse(format!("this node isn't {}", self.to)));
         }
-        if *member.incarnation.get_or_init(|| self.incarnation.clone()) != self.incarnation {
+        if !member.adopt(&self.incarnation)? {
+            if member.incarnation().is_some_and(|ours| ours.supersedes(&self.incarnation)) {
+                node.has_stale_peers.store(true, SeqCst);
+            }
             return Err(refuse("this node is in another cluster, or has restarted alone"));
+        }
+        if member.standing() != Standing::Running {
+            return Err(retry_later("this node isn't taking part in Raft"));
         }
         Ok(self.message)
     }
@@ -75,14 +83,19 @@ async fn receive<M: StateMachine>(
     Json(envelope): Json<Envelope<Message>>,
 ) -> Result<Json<Value>, Problem> {
     let member = node.member();
-    match envelope.open(&member)? {
+    match envelope.open(&node, &member)? {
         Message::Append(request) => {
             let result = member.raft.append_entries(request).await;
             encode(result.map(|reply| reply.map_err(StreamAppendError::from)))
         }
         Message::PreVote(request) => encode(member.raft.pre_vote(request).await),
         Message::Vote(request) => encode(member.raft.vote(request).await),
-        Message::Transfer(request) => encode(member.raft.handle_transfer_leader(request).await),
+        Message::Transfer(request) => {
+            if *request.to_node_id() == member.id {
+                member.note_handed_leadership();
+            }
+            encode(member.raft.handle_transfer_leader(request).await)
+        }
     }
 }
 
@@ -95,13 +108,18 @@ async fn receive_snapshot<M: StateMachine>(
     let envelope: Envelope<(Vote, Position)> =
         serde_json::from_slice(header.as_bytes()).map_err(refuse)?;
     let member = node.member();
-    let (vote, meta) = envelope.open(&member)?;
+    let (vote, meta) = envelope.open(&node, &member)?;
     install::delay_retry(&member, &vote).await?;
     let expected = Checksums::read_header(&headers);
     run_to_completion(async move {
-        let _installing = member.installing.lock().await;
-        let snapshot = install::load(&member, &vote, meta, expected, body).await?;
-        encode(member.raft.install_full_snapshot(vote, snapshot).await)
+        let _loading = member.loading.lock().await;
+        member.is_installing.store(true, SeqCst);
+        let outcome = match install::load(&node, &member, &vote, meta, expected, body).await {
+            Ok(snapshot) => encode(member.raft.install_full_snapshot(vote, snapshot).await),
+            Err(problem) => Err(problem),
+        };
+        member.is_installing.store(false, SeqCst);
+        outcome
     })
     .await
 }
@@ -112,13 +130,13 @@ fn encode(result: Result<impl Serialize, impl std::error::Error>) -> Result<Json
 
 pub struct Network<M> {
     port: u16,
-    incarnation: Arc<OnceLock<Incarnation>>,
+    log: Log,
     machine: PhantomData<M>,
 }
 
 impl<M> Network<M> {
-    pub fn new(port: u16, incarnation: Arc<OnceLock<Incarnation>>) -> Self {
-        Self { port, incarnation, machine: PhantomData }
+    pub fn new(port: u16, log: Log) -> Self {
+        Self { port, log, machine: PhantomData }
     }
 }
 
@@ -126,9 +144,10 @@ impl<M: StateMachine> RaftNetworkFactory<Types> for Network<M> {
     type Network = Peer<M>;
 
     async fn new_client(&mut self, id: String, location: &Location) -> Peer<M> {
-        let incarnation = self.incarnation.get().expect("it's set before any member is known");
+        let incarnation =
+            self.log.record().incarnation.clone().expect("it's set before any member is known");
         let address = (location.address, self.port).into();
-        Peer { id, address, incarnation: incarnation.clone(), machine: PhantomData }
+        Peer { id, address, incarnation, machine: PhantomData }
     }
 }
 
@@ -155,7 +174,7 @@ fn mark_unreachable(problem: Problem) -> RPCError<Types> {
 }
 
 impl<M: StateMachine> RaftNetworkV2<Types> for Peer<M> {
-    type SnapshotData = Arc<M>;
+    type SnapshotData = Image<M>;
 
     async fn append_entries(
         &mut self,
@@ -199,6 +218,9 @@ impl<M: StateMachine> RaftNetworkV2<Types> for Peer<M> {
         _: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let upload = async {
+            let Image::Live(snapshot) = snapshot else {
+                return Err(retry_later("this node is still loading its data"));
+            };
             let checksums = checksums::build_headers(&snapshot).await;
             let mut request = Request::post(format!("http://{}/snapshot", self.address))
                 .header(ENVELOPE, json!(self.seal((vote, meta))).to_string())

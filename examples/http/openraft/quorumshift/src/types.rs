@@ -80,6 +80,20 @@ impl Incarnation {
     }
 }
 
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Hold {
+    pub note: String,
+    pub paused: bool,
+}
+
+/// Why a node can't use the data on its disk.
+#[derive(Clone, Copy, PartialEq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Stuck {
+    CrashLoop,
+    BadSnapshot,
+}
+
 pub fn generate_id() -> String {
     uuid::Uuid::new_v4().simple().to_string()
 }

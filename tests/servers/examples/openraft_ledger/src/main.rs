@@ -33,5 +33,5 @@ async fn main() -> Result<(), Error> {
     };
     let routes = Router::new().route("/accounts/{account}", get(read).post(post));
     let routes = routes.merge(probes::routes(server.cluster()));
-    server.serve("/ready", routes).await
+    probes::extend(server).serve("/ready", routes).await
 }

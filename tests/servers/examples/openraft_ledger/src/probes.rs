@@ -5,9 +5,9 @@ use std::time::Duration;
 use axum::extract::{Path, Request};
 use axum::http::{StatusCode, header};
 use axum::routing::{any, get, post};
-use axum::{Router, response::IntoResponse};
+use axum::{Json, Router, response::IntoResponse};
 use hyper_util::rt::TokioIo;
-use quorumshift::{Cluster, Unavailable};
+use quorumshift::{Cluster, Server, Unavailable};
 
 use crate::ledger::{Ledger, Posting};
 
@@ -19,6 +19,27 @@ pub fn routes(background: Cluster<Ledger>) -> Router {
         .route("/background", post(async move || deposit(&background, "a", 1.0).await))
         .route("/upgrade", get(echo_after_upgrade))
         .route("/mirror/{*rest}", any(mirror))
+}
+
+/// Adds a local route and a leader's job, or fails if the test has created a file.
+pub fn extend(server: Server<Ledger>) -> Server<Ledger> {
+    assert!(!std::env::temp_dir().join("fail-at-startup").exists(), "a planted bug");
+    let describe = async |cluster: Cluster<Ledger>| {
+        Json((cluster.status(), cluster.read_local(|ledger| ledger.balance("a")).await))
+    };
+    server.local(Router::new().route("/local", get(describe))).on_leader(async |_| {
+        let _job = Job;
+        eprintln!("the job has started");
+        std::future::pending().await
+    })
+}
+
+struct Job;
+
+impl Drop for Job {
+    fn drop(&mut self) {
+        eprintln!("the job was cancelled");
+    }
 }
 
 async fn deposit(cluster: &Cluster<Ledger>, account: &str, amount: f64) -> Result<(), Unavailable> {
