@@ -18,6 +18,7 @@ from benchmarks import (
     handover,
     launcher,
     listing,
+    nats_backups,
     packages,
     partitions,
     planner,
@@ -149,6 +150,11 @@ def measure_nats_streams(_options: argparse.Namespace) -> Section:
     return streams.measure("make bench ARGS='--only streams'")
 
 
+def measure_nats_backups(_options: argparse.Namespace) -> Section:
+    """Time a backup and a restore of NATS, with 10 MB and with 500 MB."""
+    return nats_backups.measure("make bench ARGS='--only nats-restore'")
+
+
 def measure_kafka_partitions(_options: argparse.Namespace) -> Section:
     """Measure a poll of a Kafka cluster with 1,000 and with 10,000 partitions."""
     return partitions.measure("make bench ARGS='--only partitions'")
@@ -239,6 +245,7 @@ SECTIONS = {
     "snapshots": measure_snapshots,
     "copies": measure_replica_comparison,
     "streams": measure_nats_streams,
+    "nats-restore": measure_nats_backups,
     "partitions": measure_kafka_partitions,
     "handover": measure_handovers,
     "faults": measure_faults,

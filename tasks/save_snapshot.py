@@ -58,4 +58,5 @@ def save_if_due(
             is_deploying,
             read_identity,
             is_daily,
+            app.server_kind.logs_every_write,
         ).save_if_due(seconds)

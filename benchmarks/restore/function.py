@@ -1,6 +1,6 @@
 """Does the work of the function that saves, tests or restores a snapshot, in a process of its own.
 
-python -m benchmarks.restore.function etcd|http save|test|restore S3_ENDPOINT SNAPSHOT ADDRESS...
+python -m benchmarks.restore.function SERVER save|test|restore S3_ENDPOINT SNAPSHOT ADDRESS...
 
 It prints its wall time, CPU time and peak memory as JSON. It imports only what the functions do, so
 that the memory is theirs. A fixed list of addresses stands in for ECS.
@@ -16,7 +16,7 @@ from typing import Any, cast
 import boto3
 
 from benchmarks.memory import read_peak_memory_bytes
-from quorumshift.adapters.access import Access
+from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.adapters.control_port import RecoveryPort
@@ -67,8 +67,22 @@ def connect_to_s3(endpoint: str) -> Any:
 def _connect(server: str) -> tuple[Fencing, SnapshotSource]:
     if server == "etcd":
         return EtcdRaft(), EtcdSnapshots(EtcdClient(ETCD_PORT))
+    if server == "nats":
+        return _connect_to_nats()
     raft = StandardRaft(_EXAMPLE_PORT)
     return raft, HttpSnapshots(raft, _EXAMPLE_PORT, Access())
+
+
+def _connect_to_nats() -> tuple[Any, SnapshotSource]:
+    """Log in as ``tests.servers.nats.cluster`` does. Other servers' functions import no nats-py."""
+    from quorumshift.servers.nats.client import NatsClient
+    from quorumshift.servers.nats.config import CLIENT_PORT
+    from quorumshift.servers.nats.control import NatsRaft
+    from quorumshift.servers.nats.snapshots import StreamSnapshots
+
+    login = NodeCredentials(username="guard", password="not-a-secret")
+    client = NatsClient(CLIENT_PORT, Access(lambda: login))
+    return NatsRaft(client, Policy().trailing_entries, managed=True), StreamSnapshots(client)
 
 
 def _test_restore(bucket: SnapshotBucket, source: SnapshotSource, address: str) -> None:

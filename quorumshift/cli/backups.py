@@ -8,6 +8,7 @@ from typing import Any
 from quorumshift.adapters.aws.account import cli_options
 from quorumshift.cli.service import Service
 from quorumshift.config.choices import SERVERS
+from quorumshift.config.keys import VERIFY_FULL
 from quorumshift.domain.recovery.quorum_recovery import ManualStep
 from quorumshift.domain.snapshots.retention import SavedSnapshot, format_snapshot_timestamp
 from quorumshift.servers.restore import SNAPSHOT_FILE, RestoreTarget
@@ -51,7 +52,14 @@ def build_restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[Manu
     if service.configuration.is_blue_green:  # the steps below need a guard
         manual = ("quorumshift manual recovery#by-hand",)
         return download, ManualStep("Restore it with your server's own tools.", manual)
-    now = service.wiring.clock.now()
+    now, settings = service.wiring.clock.now(), service.wiring.settings
+    secret = ("--secret-id", settings.raft_secret, "--query", "SecretString", "--output", "text")
+    print_secret = aws_command("secretsmanager", "get-secret-value", *secret)
+    node = f"${{NODE_IP:?}}:{settings.raft_port}"
+    if settings.raft_tls == VERIFY_FULL:
+        node = f"https://{node} --tls-name {shlex.quote(settings.raft_tls_name)}"
+    else:  # a generated secret has a CA even then, which --secret-file rejects without TLS
+        print_secret += " | jq '{username, password}'"
     target = RestoreTarget(
         _read_static_containers(service),
         stop=ManualStep(
@@ -61,6 +69,8 @@ def build_restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[Manu
         start=ManualStep("Start all nodes.", (*scale_commands(1), *commands_if_guarded("resume"))),
         stamp=format_snapshot_timestamp(now),
         now=now,
+        print_secret=print_secret,
+        node_arguments=node,
     )
     return (
         download,

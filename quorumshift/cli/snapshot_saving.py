@@ -11,6 +11,7 @@ from quorumshift.domain.snapshots.occasions import FINAL_FOLDER, Occasion
 from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.function_specs import MAX_LAMBDA_TIMEOUT_SECONDS
 from quorumshift.guard.service_requirements import keeps_data
+from quorumshift.report.read.snapshots import fetch_snapshots
 
 
 def save_leader_snapshot(service: Service, occasion: Occasion) -> SavedSnapshot:
@@ -62,16 +63,23 @@ def back_up_installation(service: Service, *, is_first: bool) -> str:
     servers, an error is only reported.
     """
     configuration = service.configuration
-    must_prove = choices.kind_rules(configuration.raft.dialect).is_own_code
+    kind = choices.kind_rules(configuration.raft.dialect)
+    must_prove = kind.is_own_code
     if not configuration.raft.snapshot_days:
         if is_first and (
             warning := explain_missing_backup(configuration, has_volumes=_has_volumes(service))
         ):
             tell(warning)
         return ""
+    # The schedule is already saving an adopted service, unless its server needs setting up.
+    is_new = is_first and not configuration.adopt.service
+    is_untried = (
+        kind.own_keys.snapshots_need_setup
+        and not (must_prove or is_new)
+        and not fetch_snapshots(service.live)
+    )
     try:
-        # The schedule is already saving an adopted service.
-        if must_prove or (is_first and not configuration.adopt.service):
+        if must_prove or is_new or is_untried:
             save_snapshot(service, Occasion.INSTALL)
     except QuorumshiftError as error:
         if must_prove:
@@ -80,9 +88,8 @@ def back_up_installation(service: Service, *, is_first: bool) -> str:
                 "deployment needs a snapshot too. To deploy a fix first, or to run without "
                 "backups, set raft.snapshot_days = 0 and run `quorumshift install` again."
             )
-        tell(
-            f"The cluster has no snapshot yet: {error}. Check it later with `quorumshift snapshot`."
-        )
+        problem = "NO BACKUP" if is_untried else "no snapshot yet"
+        tell(f"The cluster has {problem}: {error}. Check it later with `quorumshift snapshot`.")
     if configuration.raft.checksums and (missing := service.live.observe.find_missing_endpoint()):
         return (
             f"The stacks are up to date, but the backups can't be tested: {missing} "

@@ -88,9 +88,9 @@ class Raft:
     """Set this to ``true`` if your image starts etcd or ZooKeeper through quorumshift's
     launcher. You can turn it on later."""
     secure: bool = keyword(False, effect=FIXED, in_task=True)
-    """Gives a new service TLS and logins with etcd, TLS with Vault, or working ACLs with ZooKeeper.
-    The stack creates the certificate authority and the passwords, and puts what an application
-    needs in one secret. Except with Vault, it requires ``launcher``. See
+    """Gives a new service TLS and logins with etcd, TLS with Vault, logins with NATS, or working
+    ACLs with ZooKeeper. The stack creates the certificate authority and the passwords, and puts
+    what an application needs in one secret. With etcd and ZooKeeper, it requires ``launcher``. See
     docs/guides/credentials.md."""
     client_certificates: bool = keyword(False, effect=NEXT_DEPLOYMENT)
     """With ``secure``, rejects any client without a certificate, and makes the certificate a gRPC

@@ -23,7 +23,7 @@ CLIENT_VARIABLES = {
 """The tasks' variables, and the keys of the two secrets that they come from."""
 PRINT_LOGIN = """$(printf %s "$secret" | jq -r '.username + ":" + .password')"""
 """A shell expression for ``USER:PASSWORD``, in a server's ``SecureSetup.commands``."""
-UNSUPPORTED = "quorumshift creates certificates and logins only for etcd, Vault and ZooKeeper"
+UNSUPPORTED = "quorumshift creates certificates and logins only for etcd, NATS, Vault and ZooKeeper"
 CLIENT_CERTIFICATES_VARIABLE = "ETCD_CLIENT_CERT_AUTH"
 """Passes ``raft.client_certificates`` on. The launcher of 0.11.0 exits instead of ignoring it."""
 _KEY = "raft.secure"

@@ -157,10 +157,25 @@ class ServerKind:
     """Whether each snapshot also stays on the server's disk. Only our starter is known to purge
     them, so other clusters get one scheduled snapshot a day."""
 
+    logs_every_write = True
+    """Whether the log position that the members report grows with every write. Only then can a
+    scheduled snapshot be skipped because nothing has changed."""
+
     def snapshots(self, settings: Settings, access: Access) -> SnapshotSource:
         """Return the source of the cluster's snapshots. Only a kind that accepts
         ``raft.snapshot_days`` needs one."""
         raise NotImplementedError
+
+    def load_snapshot(
+        self, options: Namespace, nodes: Nodes, access: Access, report: Callable[[str], None]
+    ) -> list[str]:
+        """Do the work of ``raft restore``, and return a sentence about each part that wasn't
+        restored. ``report`` prints the progress."""
+        from quorumshift.domain.errors import InvalidRequest
+
+        raise InvalidRequest(
+            f"restore does not support --dialect {self.name}. Run `quorumshift recover` instead"
+        )
 
     def restore_tester(self, settings: Settings, access: Access) -> RestoreTester | None:
         """Return the client that has a node test a snapshot, if the server ``is_own_code``."""

@@ -25,3 +25,7 @@ class RestoreTarget(NamedTuple):
     """Makes the names of new folders unique."""
     now: float
     """When the steps are printed, in epoch seconds."""
+    print_secret: str = ""
+    """A shell command that prints the JSON for ``quorumshift raft --secret-file``."""
+    node_arguments: str = ""
+    """The arguments with which ``quorumshift raft`` reaches the node at ``$NODE_IP``."""

@@ -45,6 +45,7 @@ class ScheduledSnapshots:
     is_deploying: Callable[[], bool]
     read_identity: Callable[[], Identity | None]
     is_daily: bool = False
+    logs_every_write: bool = True
 
     def save_if_due(self, seconds: float) -> None:
         """Save a snapshot within ``seconds`` if one is due. A failed attempt is recorded, and
@@ -78,7 +79,11 @@ class ScheduledSnapshots:
         planned = backups.next_backup(last, analysis, guarded, now)
         if planned.error:  # the cluster is in no state to be saved
             return planned, None
-        if backups.is_redundant(planned, last) and self._still_exists(last):
+        if (
+            self.logs_every_write
+            and backups.is_redundant(planned, last)
+            and self._still_exists(last)
+        ):
             return backups.record_skipped_backup(last, planned), None
         return last, planned
 

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from quorumshift import starter
+from quorumshift.adopt.backups import explain_missing_backup
 from quorumshift.cli import snapshot_saving
 from quorumshift.config import load
 from quorumshift.domain.errors import ObservationFailed
@@ -54,21 +55,40 @@ def test_snapshot_says_how_to_turn_snapshots_on(tmp_path):
         assert "set raft.snapshot_days" in cli.run(2, "snapshot")
 
 
-def load_starter(folder, server):
+def load_starter(folder, server, overrides=None):
     file = folder / "quorumshift.toml"
     file.write_bytes(starter.build_files(server, "orders", "rolling")[file.name])
-    return load(file)
+    return load(file, overrides or {})
 
 
-@pytest.mark.parametrize("server", ["etcd", "consul", "nomad", "vault", "zookeeper"])
-def test_each_starter_whose_server_has_snapshots_saves_them_on_a_schedule(tmp_path, server):
-    assert load_starter(tmp_path, server).raft.daily_snapshot_days == 30
+@pytest.mark.parametrize("server", list(filter(starter.creates_service, starter.list_servers())))
+def test_every_starter_that_creates_a_cluster_backs_it_up(tmp_path, server):
+    file = tmp_path / "quorumshift.toml"
+    file.write_bytes(starter.build_files(server, "orders")[file.name])
+    assert load(file).raft.daily_snapshot_days == 30
+    assert explain_missing_backup(load(file), has_volumes=False) == ""
 
 
 def test_the_first_install_says_if_nothing_backs_the_cluster_up(tmp_path, capsys):
-    service = SimpleNamespace(configuration=load_starter(tmp_path, "nats"))
+    service = SimpleNamespace(
+        configuration=load_starter(tmp_path, "nats", {"raft.snapshot_days": 0})
+    )
     assert snapshot_saving.back_up_installation(service, is_first=True) == ""
-    assert re.search("NO BACKUP.*set up your own", capsys.readouterr().err, re.DOTALL)
+    assert re.search(r"NO BACKUP.*raft\.snapshot_days", capsys.readouterr().err, re.DOTALL)
+
+
+@pytest.mark.parametrize("saved", [[], ["a snapshot"]])
+def test_install_warns_until_a_running_clusters_login_has_read_its_streams(
+    tmp_path, monkeypatch, capsys, saved
+):
+    def fail(*_):
+        raise ObservationFailed("cannot use the streams of account APP")
+
+    monkeypatch.setattr(snapshot_saving, "save_leader_snapshot", fail)
+    monkeypatch.setattr(snapshot_saving, "fetch_snapshots", lambda _: saved)
+    service = SimpleNamespace(configuration=load_starter(tmp_path, "nats"), live=None)
+    assert snapshot_saving.back_up_installation(service, is_first=False) == ""
+    assert ("NO BACKUP: cannot use the streams" in capsys.readouterr().err) == (not saved)
 
 
 def test_a_failed_first_snapshot_of_etcd_is_reported_without_failing_the_install(

@@ -1,5 +1,5 @@
 """``quorumshift raft check``: tests whether a cluster's nodes support the calls that quorumshift
-makes during a deployment. ``raft_vendor`` has the command's other action."""
+makes during a deployment. ``raft_restore`` and ``raft_vendor`` have the other actions."""
 
 import argparse
 import os
@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn, cast
 
 from quorumshift import registry
+from quorumshift.cli.commands import raft_restore
 from quorumshift.cli.durations import parse_exact_seconds
 from quorumshift.cli.errors import ExitCode, add_debug, report_exit, run_reporting_errors
 from quorumshift.cli.missing_extras import explain_how_to_install
@@ -38,19 +39,20 @@ def add_to(command: Any) -> None:
         "with the reason. Run this against a test cluster. It's read-only unless you pass "
         f"--change. If the {TOKEN_VARIABLE} environment variable is set, "
         "its value is sent to the nodes as "
-        "a bearer token."
+        "a bearer token. `raft restore URL` loads a snapshot into NATS."
     )
     command.epilog = (
-        "exit codes: 0 no check failed; 1 the command failed; 2 bad usage; 4 a check failed; 130 "
-        "interrupted."
+        "exit codes: 0 no check failed; 1 the command failed; 2 bad usage; 4 a check failed, or a "
+        "stream wasn't restored; 130 interrupted."
     )
-    command.add_argument("action", choices=("check", "vendor"), help="the action to run")
+    command.add_argument("action", choices=("check", "restore", "vendor"), help="the action to run")
     command.add_argument(
         "nodes",
         nargs="*",
         metavar="URL|FOLDER",
         help="for check, the URL of each node, such as http://10.0.0.1:8081 or localhost:22379; "
-        "for vendor, your project's folder or your copy's (default: the current folder)",
+        "for restore, one node's; for vendor, your project's folder or your copy's (default: the "
+        "current folder)",
     )
     command.add_argument(
         "--language",
@@ -59,6 +61,7 @@ def add_to(command: Any) -> None:
     )
     _add_connection_options(command)
     _add_change_options(command)
+    raft_restore.add_restore_options(command)
     command.add_argument(
         "--output",
         choices=("text", "json"),
@@ -155,8 +158,8 @@ def _add_change_options(command: Any) -> None:
         type=parse_exact_seconds,
         metavar="SECONDS",
         default=Policy().settle_deadline_seconds,
-        help="how long to retry a change that the cluster isn't ready to accept (default: "
-        "%(default)g)",
+        help="how long to retry a change that the cluster isn't ready to accept, or to wait for a "
+        "restored stream that makes no progress (default: %(default)g)",
     )
 
 
@@ -196,6 +199,8 @@ def _check_cluster(options: argparse.Namespace) -> int:
     nodes = parse_nodes(options.nodes, options.spare)
     kind = registry.server_kind(options.dialect)
     access = _build_access(options, nodes)
+    if options.action == "restore":
+        return raft_restore.restore(options, nodes, access)
     interrupted = threading.Event()
     if not (groups := kind.run_custom_raft_check(options, nodes, access)):
         raft, api = kind.raft_check(options, nodes, access)
@@ -234,7 +239,11 @@ def _validate_options(options: argparse.Namespace) -> None:
     from quorumshift.config.raft import Raft
 
     if not options.nodes or options.language:
-        raise InvalidRequest("check needs the URL of each node, and doesn't take --language")
+        raise InvalidRequest(
+            f"{options.action} needs the URL of each node, and doesn't take --language"
+        )
+    if options.action == "check" and (options.snapshot or options.overwrite):
+        raise InvalidRequest("--snapshot and --overwrite belong to `raft restore`")
     if options.spare and not options.change:
         raise InvalidRequest(
             "--spare requires --change, because the test adds and removes a cluster member"

@@ -1,6 +1,6 @@
 """NATS JetStream 2.9.10 and later, unmodified."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from types import ModuleType
 from typing import TYPE_CHECKING
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from quorumshift.config.settings import Settings
     from quorumshift.domain.ecs.task_definitions import Container
     from quorumshift.domain.outage_risks import Outage
-    from quorumshift.ports.raft import CheckedRaft, RaftControl
+    from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients
 
@@ -51,6 +51,28 @@ class Nats(ServerKind):
         option = read_option(container, "--?sd|--?store_dir")
         directory = option or container.environment.get("DATA_DIR")  # as in the starter image
         return (directory,) if directory else ()
+
+    logs_every_write = False  # each stream has its own log
+
+    def snapshots(self, settings: Settings, access: Access) -> SnapshotSource:
+        from quorumshift.servers.nats.client import NatsClient
+        from quorumshift.servers.nats.snapshots import StreamSnapshots
+
+        return StreamSnapshots(NatsClient(settings.raft_port, access))
+
+    def load_snapshot(
+        self, options: Namespace, nodes: Nodes, access: Access, report: Callable[[str], None]
+    ) -> list[str]:
+        try:
+            from quorumshift.servers.nats.client import NatsClient
+        except ImportError as error:
+            raise InvalidRequest("--dialect nats requires the NATS client library") from error
+        from quorumshift.servers.nats.loading import Loader
+
+        client, address = NatsClient(nodes.port, access), nodes.addresses[0]
+        return Loader(
+            client, address, options.snapshot, options.overwrite, options.patience, report
+        ).run()
 
     # Provisioning
 

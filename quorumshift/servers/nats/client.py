@@ -19,7 +19,7 @@ from nats.aio.client import Client
 
 from quorumshift.adapters.access import Access
 from quorumshift.adapters.connection import LONGEST_TEXT, endpoint, url_host
-from quorumshift.servers.nats.config import META_GROUP
+from quorumshift.servers.nats.config import MANUAL, META_GROUP
 from quorumshift.servers.nats.replies import Json, Server, read_server
 from quorumshift.servers.statuses import UnreachableReason
 
@@ -83,7 +83,7 @@ class NatsClient:
         """Send each body to its subject, and return the replies. Raises ``NoAnswerError``."""
 
         async def send() -> list[Json]:
-            async with self._connected(address, self.timeout) as connection:
+            async with self.connected(address, self.timeout) as connection:
                 return await self._replies(connection, requests)
 
         return asyncio.run(send())
@@ -93,6 +93,14 @@ class NatsClient:
         ``NoAnswerError``."""
         replies = self.request(address, {f"{_SERVER}.{one}.ROUTEZ": {} for one in processes})
         return [str(reply.get("server", {}).get("name")) for reply in replies]
+
+    def explain_login(self, account: str, error: Exception) -> str:
+        """Say how to fix a refused login of an account's backup user."""
+        return (
+            f"cannot use the streams of account {account} ({error}). Add the user "
+            f"{self.access.known.username}-{account} to that account, with the system user's "
+            f"password and no permission limits ({MANUAL})"
+        )
 
     async def _server(self, address: str, probes: Mapping[str, Json]) -> Server | UnreachableReason:
         """Each server has its own users. So the secret's other version is tried too, and kept if it
@@ -127,7 +135,7 @@ class NatsClient:
         return first.status
 
     async def _status(self, address: str, probes: Mapping[str, Json]) -> Server:
-        async with self._connected(address, self.status_timeout) as connection:
+        async with self.connected(address, self.status_timeout) as connection:
             for subject, body in probes.items():
                 await connection.publish(subject, json.dumps(body).encode())
             info = connection._server_info  # nats-py has no public way to the server's id
@@ -147,9 +155,11 @@ class NatsClient:
         return replies
 
     @contextlib.asynccontextmanager
-    async def _connected(self, address: str, seconds: float) -> AsyncIterator[Client]:
-        """Connect to this server and no other, and allow so many seconds more. Raises
-        ``NoAnswerError`` for every failure."""
+    async def connected(
+        self, address: str, seconds: float, account: str = ""
+    ) -> AsyncIterator[Client]:
+        """Connect to this server and no other, and allow so many seconds more. With ``account``,
+        log in as that account's backup user. Raises ``NoAnswerError`` for every failure."""
         host, port = endpoint(address, self.port)
         known = self.access.known.logins[-1 if address in self._unrotated else 0]
         security, connection = self.access.security, Client()
@@ -177,7 +187,7 @@ class NatsClient:
                     tls=security.tls,
                     tls_hostname=None if security.has_patterns else security.name or None,
                     tls_handshake_first=address in self._tls_first,
-                    user=known.username or None,
+                    user=f"{known.username}-{account}" if account else known.username or None,
                     password=known.password or None,
                     token=known.token or None,
                 )

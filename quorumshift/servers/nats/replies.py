@@ -127,6 +127,7 @@ class Server:
     ``tags``, ``unique_tag``: placement settings. NATS 2.9 doesn't report ``unique_tag``.
     ``room``: its use of memory (key ``True``) and file storage (key ``False``).
     ``temporary``: whether it lacks a ``store_dir``, so that its files aren't on a volume.
+    ``accounts``: the accounts that have JetStream, even if this server has none of their streams.
     """
 
     address: str
@@ -147,6 +148,7 @@ class Server:
     room: Mapping[bool, StorageUsage] = field(default_factory=dict)
     temporary: bool = False
     store_dir: str = ""
+    accounts: tuple[str, ...] = ()
 
     @property
     def raft_id(self) -> str:
@@ -194,6 +196,7 @@ def read_server(
         },
         temporary=config.get("store_dir") == _DEFAULT_STORE,
         store_dir=str(config.get("store_dir", "")).removesuffix("/jetstream"),
+        accounts=tuple(sorted(str(one["id"]) for one in data.get("account_details") or ())),
     )
 
 

@@ -20,6 +20,7 @@ from pathlib import Path
 
 import pytest
 
+from quorumshift import registry
 from tests.adapters.aws.api import make_client_error
 from tests.engines.rolling.daily_snapshots import DAYS_KEPT, HOUR, open_terminal_with_snapshots
 from tests.engines.rolling.override_scenarios import hang_services
@@ -43,6 +44,14 @@ def test_snapshots_are_thinned_out_and_stay_out_of_the_action_log(tmp_path):
         assert "snapshot" not in cli.run(0, "history --actions")
         assert list_snapshot_subjects(cli) == []
         assert [*cli.world.service.staying] == tasks
+
+
+def test_no_snapshot_is_skipped_if_the_log_does_not_show_the_writes(tmp_path, monkeypatch):
+    monkeypatch.setattr(registry.server_kind("etcd"), "logs_every_write", False)
+    with open_terminal_with_snapshots(tmp_path) as (cli, data):
+        cli.wait(660)
+        assert len(data.files) == 3
+    assert not registry.server_kind("nats").logs_every_write
 
 
 def test_a_stray_copy_does_not_hide_how_old_the_latest_snapshot_is(tmp_path):

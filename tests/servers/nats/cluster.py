@@ -59,7 +59,7 @@ ACCOUNTS = {
             make_user("reader", REQUIRED_SUBJECTS[:-1]),
         ]
     },
-    "APP": {"jetstream": "enabled", "users": [make_user("app")]},
+    "APP": {"jetstream": "enabled", "users": [make_user("app"), make_user("guard-APP")]},
 }
 
 

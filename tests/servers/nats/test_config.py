@@ -34,15 +34,21 @@ def test_starter_and_manual_list_the_same_permissions_that_the_tests_use():
 @pytest.mark.parametrize(
     ("changed", "says"),
     [
-        ({"raft.secret": ""}, "system account"),
+        ({"raft.secure": False}, "system account"),
         ({"raft.voters": "odd"}, "every JetStream server is a voter"),
-        ({"raft.snapshot_days": 7}, "does not support snapshots"),
+        ({"raft.secret": "own"}, "can't be used with raft.secure"),
     ],
 )
 def test_settings_that_nats_cannot_support_are_rejected(file, changed, says):
     assert load(file).raft.port == 4222  # the unchanged starter loads
     with pytest.raises(InvalidConfiguration, match=says):
         load(file, changed)
+
+
+@pytest.mark.parametrize("days", [0, 30])
+def test_a_file_with_its_own_secret_still_opens_and_can_turn_backups_on(file, days):
+    own = {"raft.secure": False, "raft.secret": "orders/system_user", "raft.snapshot_days": days}
+    assert load(file, own).nodes_secret == "orders/system_user"
 
 
 @pytest.mark.parametrize(

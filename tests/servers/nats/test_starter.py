@@ -40,7 +40,9 @@ class Task:
             "PATH": f"{folder}{os.pathsep}{os.defpath}",
             "ECS_CONTAINER_METADATA_URI_V4": "metadata",
             "NATS_CONFIG": "nats.conf",
-            "SYSTEM_PASSWORD": PASSWORD,
+            "QUORUMSHIFT_ROOT_PASSWORD": PASSWORD,
+            "QUORUMSHIFT_CLIENT_USER": "app",
+            "QUORUMSHIFT_CLIENT_PASSWORD": "1e5",  # NATS would read it as a number if unquoted
             "QUORUMSHIFT_PEERS": PEERS_DNS_NAME,
         }
 

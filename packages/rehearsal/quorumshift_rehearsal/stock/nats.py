@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from awsstage.core.world import World
     from quorumshift.config import Configuration
 
-USER = {"username": "quorumshift", "password": "only-for-a-rehearsal"}
+USER = {"username": "root", "password": "only-for-a-rehearsal"}
 STREAMS = {"three": 3, "one": 1}
 """Name → replicas."""
 _SECRET, _SCRIPT, _CONFIG = "rehearsal/system_user", "start-server", "nats.conf"
@@ -44,8 +44,9 @@ class Nats(StockServer):
         return self.output(self.program("nats-server"), "--version").split()[-1].removeprefix("v")
 
     def overrides(self, plain: Configuration, *, per_node: bool) -> dict[str, Any]:
-        password = {} if per_node else {"SYSTEM_PASSWORD": f"{_SECRET}#password"}
-        return {"raft.secret": _SECRET, "adopt.secrets": password, "service.secrets": {}}
+        secret = _SECRET if per_node else ""
+        logins = {"raft.secure": not per_node, "raft.secret": secret}
+        return {**logins, "adopt.secrets": {}, "service.secrets": {}}
 
     def prepare(self, world: World, configuration: Configuration) -> None:
         world.client("secretsmanager").create_secret(Name=_SECRET, SecretString=json.dumps(USER))
@@ -72,7 +73,9 @@ class Nats(StockServer):
         return {
             "SERVER_NAME": hosts[name],
             "DATA_DIR": f"{volume}/{name}",
-            "SYSTEM_PASSWORD": USER["password"],
+            "QUORUMSHIFT_ROOT_PASSWORD": USER["password"],
+            "QUORUMSHIFT_CLIENT_USER": "app",
+            "QUORUMSHIFT_CLIENT_PASSWORD": USER["password"],
             "QUORUMSHIFT_PEERS": " ".join(hosts.values()),
         }
 

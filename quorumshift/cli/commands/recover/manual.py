@@ -57,6 +57,15 @@ def _check_quorum(service: Service) -> RecoveryPlan:
     return RecoveryPlan(RecoveryDecision.NOTHING, "The cluster has a quorum.")
 
 
+def _may_be_another_cluster(service: Service, plan: RecoveryPlan) -> bool:
+    """Whether the recovery function found a quorum that may be a new, empty cluster's. Some servers
+    form one after a total loss, and only the guard knows which cluster it was protecting."""
+    settings = service.wiring.settings
+    is_guarded = not (service.configuration.is_blue_green or settings.observe_only)
+    has_quorum = plan.decision is RecoveryDecision.NOTHING and not plan.can_overwrite
+    return is_guarded and settings.manages_members and has_quorum
+
+
 def show_instructions(
     service: Service,
     result: Recovered,
@@ -64,6 +73,8 @@ def show_instructions(
     options: argparse.Namespace,
 ) -> int:
     """Print the plan with the requested snapshot or a choice of them, and return the exit code."""
+    if snapshots and _may_be_another_cluster(service, result.plan):
+        result = replace(result, plan=_check_quorum(service))
     plan = result.plan
     # A plan that waits has its own advice, which restore steps would contradict.
     is_waiting = plan.decision is RecoveryDecision.WAIT and (plan.unfinished or options.snapshot)

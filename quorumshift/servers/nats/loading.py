@@ -1,0 +1,247 @@
+"""Loads a snapshot's streams into a running cluster, for ``quorumshift raft restore``."""
+
+import asyncio
+import base64
+import contextlib
+import json
+import time
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from zipfile import BadZipFile, ZipFile
+
+from nats import errors
+from nats.aio.client import Client
+from nats.js import JetStreamContext
+from nats.js.errors import NoStreamResponseError
+
+from quorumshift.domain.errors import InvalidRequest, ObservationFailed
+from quorumshift.domain.snapshots.retention import DAY_SECONDS, format_snapshot_timestamp
+from quorumshift.servers.nats import jetstream
+from quorumshift.servers.nats.client import NatsClient, NoAnswerError
+from quorumshift.servers.nats.jetstream import MANIFEST, REPLY_SECONDS, ApiError, call
+from quorumshift.servers.nats.replies import Json, Server
+from quorumshift.servers.nats.restore_plan import (
+    Action,
+    build_loading_config,
+    compute_last_sequence,
+    plan_restore,
+)
+from quorumshift.servers.nats.snapshots import save_streams
+
+_CHUNK_BYTES = 1 << 18
+_LOAD_SECONDS = 900.0
+"""Before 2.15, the server unpacks the whole stream before it acknowledges the last chunk."""
+_POLL_SECONDS = 0.2
+_REFUSALS = {
+    Action.REFUSE: "{0} was NOT restored, because it has messages that the snapshot lacks. To save "
+    "those to a file and replace them, add --overwrite {0}",
+    Action.OFFLINE: "{0} was NOT restored, because it exists but doesn't respond. If its restore "
+    "was interrupted, add --overwrite {0}, which deletes it. Otherwise, wait for its servers",
+    Action.POSTPONE: "{0} was NOT restored, because a stream that it copies from wasn't",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Loader:
+    """``overwrite`` has the ``ACCOUNT/STREAM`` names whose messages may be replaced. ``patience``
+    is how many seconds the replicas may go without progress. ``report`` prints a line."""
+
+    client: NatsClient
+    address: str
+    file: Path
+    overwrite: Collection[str]
+    patience: float
+    report: Callable[[str], None]
+
+    def run(self) -> list[str]:
+        """Restore what's missing, and return a sentence about each stream that isn't restored.
+        Raises ``InvalidRequest`` and ``ObservationFailed``."""
+        manifest = _read_manifest(self.file)
+        names = {f"{account}/{name}" for account in manifest for name in manifest[account]}
+        if unknown := set(self.overwrite) - names:
+            raise InvalidRequest(f"--overwrite: the snapshot has no ACCOUNT/STREAM {min(unknown)}")
+        if not names:
+            return ["This snapshot has no streams. `quorumshift snapshot` lists the earlier ones"]
+        (server,) = self.client.servers([self.address], {})  # also finds the right TLS handshake
+        if not isinstance(server, Server):
+            raise ObservationFailed(f"nothing was restored: {server.why}")
+        with ZipFile(self.file) as archive:
+            return [
+                problem
+                for account, saved in manifest.items()
+                for problem in asyncio.run(self._connect_and_restore(archive, account, saved))
+            ]
+
+    async def _connect_and_restore(
+        self, archive: ZipFile, account: str, saved: Mapping[str, Json]
+    ) -> list[str]:
+        try:
+            async with self.client.connected(self.address, DAY_SECONDS, account) as connection:
+                return await self._restore(connection, archive, account, saved)
+        except (NoAnswerError, ApiError) as error:
+            is_denied = isinstance(error, NoAnswerError) and any(error.status.denied)
+            why = self.client.explain_login(account, error) if is_denied else error
+            raise ObservationFailed(
+                f"the restore of account {account} is incomplete: {why}. To continue it, run this "
+                "command again"
+            ) from None
+
+    async def _restore(
+        self, connection: Client, archive: ZipFile, account: str, saved: Mapping[str, Json]
+    ) -> list[str]:
+        live = await jetstream.list_streams(connection, skips_offline=True)
+        chosen = [name for name in saved if f"{account}/{name}" in self.overwrite]
+        plan = plan_restore(saved, live, chosen)
+        replaced = {name: live[name] for name in plan if plan[name] is Action.OVERWRITE}
+        if replaced := {name: stream for name, stream in replaced.items() if stream}:
+            await self._save_replaced(connection, account, replaced)
+        loaded = [name for name in plan if plan[name] in (Action.LOAD, Action.OVERWRITE)]
+        # Delete first, or a recreated mirror would begin to copy its restored origin.
+        for name in reversed(loaded):
+            if name in live:
+                await _delete_if_unchanged(connection, name, live[name])
+        problems = []
+        for name, action in plan.items():
+            title = f"{account}/{name}"
+            if action in _REFUSALS:
+                problems.append(_REFUSALS[action].format(title))
+                continue
+            if name in loaded:
+                await _load(connection, archive, title, saved[name])
+            if gap := await self._wait_until_whole(connection, saved[name]):
+                problems.append(
+                    f"{title} is NOT completely restored: {gap}. Run this command again to keep "
+                    f"waiting, or add --overwrite {title} to load the stream again"
+                )
+            elif action is Action.KEEP:
+                self.report(f"Kept {title}, which survived or was already restored.")
+            else:
+                replicas, consumers = (
+                    saved[name]["config"]["num_replicas"],
+                    saved[name]["consumers"],
+                )
+                self.report(
+                    f"Restored {title} (replicas: {replicas}, consumers: {len(consumers)})."
+                )
+        return problems
+
+    async def _save_replaced(
+        self, connection: Client, account: str, streams: Mapping[str, Json]
+    ) -> None:
+        file = self.file.with_name(
+            f"replaced-{account}-{format_snapshot_timestamp(time.time())}.db"
+        )
+        file.touch(0o600, exist_ok=False)
+        with ZipFile(file, "w") as archive:
+            saved = await save_streams(connection, archive, account, streams)
+            archive.writestr(MANIFEST, json.dumps({account: saved}))
+        self.report(f"Saved the streams that will be replaced to {file}. To undo, restore that.")
+
+    async def _wait_until_whole(self, connection: Client, saved: Json) -> str:
+        """Return an empty string, or what the stream still lacks once it has stopped improving."""
+        last_gap, deadline = "", 0.0
+        while gap := await _find_gap(connection, saved) or await _reset_sources(connection, saved):
+            if gap != last_gap:
+                last_gap, deadline = gap, time.monotonic() + self.patience
+            elif time.monotonic() > deadline:
+                break
+            await asyncio.sleep(_POLL_SECONDS)
+        return gap
+
+
+def _read_manifest(file: Path) -> dict[str, dict[str, Json]]:
+    """Check the whole archive, so that a damaged one changes nothing, and return its manifest."""
+    try:
+        with ZipFile(file) as archive:
+            if damaged := archive.testzip():
+                raise BadZipFile(f"{damaged} is damaged")
+            return dict(json.loads(archive.read(MANIFEST)))
+    except (OSError, BadZipFile, KeyError, ValueError) as error:
+        raise InvalidRequest(
+            f"{file} is not a complete snapshot of NATS ({error}). Download it again"
+        ) from None
+
+
+async def _delete_if_unchanged(connection: Client, name: str, stream: Json) -> None:
+    """Detach a stream from its subjects, and delete it unless it has accepted another message."""
+    config = stream.get("config", {})
+    if config.get("subjects") and not config.get("sealed"):
+        detached = {**config, "subjects": [f"quorumshift-restore.{name}"]}
+        await call(connection, f"STREAM.UPDATE.{name}", detached)
+        state = (await call(connection, f"STREAM.INFO.{name}"))["state"]
+        if state["last_seq"] != stream["state"]["last_seq"]:
+            await call(connection, f"STREAM.UPDATE.{name}", config)
+            raise ApiError(f"an application is writing to stream {name}, so stop that first")
+    await call(connection, f"STREAM.DELETE.{name}")
+
+
+async def _load(connection: Client, archive: ZipFile, folder: str, saved: Json) -> None:
+    operation = f"STREAM.RESTORE.{saved['config']['name']}"
+    request = {"config": build_loading_config(saved), "state": saved["state"]}
+    subject = (await call(connection, operation, request))["deliver_subject"]
+    with archive.open(f"{folder}/snapshot") as file:
+        while chunk := file.read(min(_CHUNK_BYTES, connection.max_payload)):
+            reply = await connection.request(subject, chunk, REPLY_SECONDS)
+            jetstream.parse_reply(reply, operation)
+    reply = await connection.request(subject, b"", _LOAD_SECONDS)
+    last = jetstream.parse_reply(reply, operation)["state"]["last_seq"]
+    publisher = connection.jetstream(timeout=REPLY_SECONDS)
+    with archive.open(f"{folder}/updates") as file:
+        for sequence, subject, headers, data in map(json.loads, file):
+            if sequence > last:  # an older server's snapshot may include some updates
+                # The conditions of the original publisher refer to other sequence numbers.
+                kept = {
+                    header: value
+                    for header, value in (headers or {}).items()
+                    if not header.startswith(("Nats-Expected-", "Nats-Batch-", "Nats-Msg-Id"))
+                }
+                await _publish_when_ready(publisher, subject, base64.b64decode(data), kept)
+
+
+async def _publish_when_ready(
+    publisher: JetStreamContext, subject: str, data: bytes, headers: dict[str, str]
+) -> None:
+    """A stream subscribes to its subjects just after it reports that it's restored."""
+    async with asyncio.timeout(REPLY_SECONDS):
+        while True:
+            with contextlib.suppress(NoStreamResponseError):  # nobody received the message
+                await publisher.publish(subject, data, headers=headers or None)
+                return
+            await asyncio.sleep(_POLL_SECONDS)
+
+
+async def _reset_sources(connection: Client, saved: Json) -> str:
+    """Undo ``build_loading_config``, or return which source has to connect first."""
+    config, loading = saved["config"], build_loading_config(saved)
+    if loading == config:
+        return ""
+    stream = await call(connection, f"STREAM.INFO.{config['name']}")
+    if stream["config"].get("sources") != loading["sources"]:
+        return ""
+    resumed = {source["name"] for source in loading["sources"] if source not in config["sources"]}
+    for source in stream["sources"]:
+        if source["name"] in resumed and (source["active"] < 0 or source.get("error")):
+            return f"its source {source['name']} isn't connected"
+    await call(connection, f"STREAM.UPDATE.{config['name']}", config)
+    return ""
+
+
+async def _find_gap(connection: Client, saved: Json) -> str:
+    """Return what a stream, its replicas or its consumers lack, or an empty string."""
+    name = saved["config"]["name"]
+    try:
+        stream = await call(connection, f"STREAM.INFO.{name}")
+        consumers = await jetstream.list_consumers(connection, name)
+    except (ApiError, errors.NoRespondersError) as error:
+        return str(error)
+    if (last := stream["state"]["last_seq"]) < compute_last_sequence(saved):
+        return f"it ends at message {last} instead of {compute_last_sequence(saved)}"
+    for consumer, floor in saved["consumers"].items():
+        if consumer not in consumers or consumers[consumer]["ack_floor"]["consumer_seq"] < floor:
+            return f"consumer {consumer} is missing or has lost its position"
+    for group in (stream, *consumers.values()):
+        for peer in group["cluster"].get("replicas") or ():
+            if not peer["current"]:
+                return f"a replica on {peer['name']} is {peer.get('lag', 0)} entries behind"
+    return ""
