@@ -51,7 +51,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     parser.add_argument("--format", choices=("cdk", "terraform"), default="cdk")
     parser.add_argument(
         "--first-image",
-        action="store_true",
+        metavar="TAG",
         help="add the stack with which `quorumshift install` builds the first image",
     )
     options = parser.parse_args(arguments)
@@ -80,7 +80,9 @@ def main(arguments: Sequence[str] | None = None) -> None:
                 assembly = synthesize(configurations, Path(folder), layer=options.libraries)
                 terraform.write_module(assembly, output)
         elif options.first_image:
-            prepare = functools.partial(add_first_image_stack, configuration=configurations[0])
+            prepare = functools.partial(
+                add_first_image_stack, configuration=configurations[0], tag=options.first_image
+            )
             synthesize(configurations, output, layer=options.libraries, prepare=prepare)
         else:
             synthesize(configurations, output, layer=options.libraries)

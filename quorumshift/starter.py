@@ -69,14 +69,20 @@ def build_files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
     text = re.sub(r"\bNAME\b", name, template.read_text(encoding="utf-8"))
     if template.name == CONFIGURATION and engine not in ("", next(iter(templates))):
         text = text.replace("\n[deployment]\n", f'\n[deployment]\nengine = "{engine}"\n')
-    other_files = (
-        path for path in sorted(folder.iterdir()) if path.is_file() and path.suffix != ".toml"
-    )
     return {
         CONFIGURATION: insert_team_tables(text).encode(),
-        **{path.name: path.read_bytes() for path in other_files},
-        **({LAUNCHER: build_launcher(server)} if registry.server_kind(server).launcher else {}),
+        **{
+            file: build_launcher(server) if file == LAUNCHER else (folder / file).read_bytes()
+            for file in list_image_files(server)
+        },
     }
+
+
+def list_image_files(server: str) -> list[str]:
+    """Return the names of a built-in server's starter files, apart from the configuration."""
+    paths = sorted(_get_starter_folder(server).glob("*"))
+    names = [path.name for path in paths if path.is_file() and path.suffix != ".toml"]
+    return [*names, LAUNCHER] if registry.server_kind(server).launcher else names
 
 
 def creates_service(server: str) -> bool:

@@ -251,6 +251,7 @@ for requested in "$@"; do
         CGO_ENABLED=0 go -C examples/http/hashicorp build -buildvcs=false -o /dev/null
         ;;
     buildah) command -v buildah >/dev/null || apt_install buildah ;;
+    git-lfs) from_debian git-lfs bookworm ;;
     docker-registry) from_debian docker-registry bookworm ;; # apt install would start it on all interfaces
     aws-cdk) from_npm aws-cdk 2.1152.0 cdk ;;
     opentofu) sh scripts/tofu.sh ;;

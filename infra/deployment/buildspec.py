@@ -44,6 +44,11 @@ _DOCKER_BUILD = (
 )
 """A script that builds the image, and tries again if a registry throttled a base image. A file
 records its success, because ``tee`` hides the exit code."""
+_PULL_LFS_FILES = (
+    "git lfs version || dnf install -y git-lfs || (apt-get update && apt-get install -y git-lfs)",
+    "git lfs install && git lfs pull",
+)
+"""CodeBuild clones only the pointers. Its ARM image has dnf, and its x86 image has apt."""
 _LOG_IN_TO_DOCKER_HUB = (
     'printf %s "$DOCKER_HUB_PASSWORD"'
     ' | docker login --username="$DOCKER_HUB_USERNAME" --password-stdin'
@@ -63,7 +68,9 @@ def make_buildspec(
     With ``is_first``, it builds the archive at the S3 URL in ``SOURCE``, and tags it ``TAG``.
     """
     options = _list_docker_options(build)
-    settings = json.dumps([architecture, build.submodules, options])
+    settings = json.dumps(
+        [architecture, build.submodules, options] + (["lfs"] if build.lfs else [])
+    )
     fingerprint = hashlib.sha256(settings.encode()).hexdigest()[:12]
     image_matches = _build_image_match_command(architecture, fingerprint)
 
@@ -75,13 +82,18 @@ def make_buildspec(
         'export IMAGE="$REGISTRY/$REPOSITORY:$CODEBUILD_RESOLVED_SOURCE_VERSION"',
         choose_tag,
     ]
+    environment: dict[str, Any] = {"exported-variables": ["IMAGE", "IMAGE_DIGEST"]}
     if is_first:
         prepare = [
-            'aws s3 cp "$SOURCE" - | tar -xzf -',
+            'aws s3 cp "$SOURCE" - | tar -xzmf -',
             'export IMAGE="$REGISTRY/$REPOSITORY:$TAG"',
         ]
+    elif build.lfs:
+        environment["git-credential-helper"] = "yes"  # shares the clone's credentials
+        prepare += _PULL_LFS_FILES
+        if build.submodules:
+            prepare.append("git submodule foreach --recursive git lfs pull")
 
-    environment: dict[str, Any] = {"exported-variables": ["IMAGE", "IMAGE_DIGEST"]}
     logins = [_LOG_IN_TO_ECR, _LOG_IN_TO_ECR_PUBLIC, *_list_base_image_logins(allowed_repositories)]
     if build.docker_hub_secret:
         logins.append(_LOG_IN_TO_DOCKER_HUB)
@@ -158,7 +170,7 @@ def _prefers_commit_tag(build: Build) -> bool:
     This applies to a plain build of the repository's root, whose tag the manual promises.
     """
     has_context = posixpath.normpath(build.context) != "."
-    return not (has_context or build.target or build.args or build.submodules)
+    return not (has_context or build.target or build.args or build.submodules or build.lfs)
 
 
 def _build_image_match_command(architecture: str, fingerprint: str) -> str:

@@ -47,7 +47,8 @@ def format_registry_host() -> str:
 class ImageBuild(Construct):
     """The CodeBuild project that builds images. It is ``privileged`` because it runs Docker.
 
-    With ``source_bucket``, it builds the first image from the files that ``install`` uploads there.
+    With ``source_bucket``, it builds the first image from the files that ``install`` uploads there,
+    and pushes it as ``tag``.
     """
 
     def __init__(
@@ -57,6 +58,7 @@ class ImageBuild(Construct):
         names: Names,
         arns: Arns,
         source_bucket: str = "",
+        tag: str = "",
     ) -> None:
         super().__init__(scope, "Build")
         build = configuration.build
@@ -69,7 +71,7 @@ class ImageBuild(Construct):
         if source_bucket:
             source = None
             variables["SOURCE"] = f"s3://{source_bucket}/{FIRST_IMAGE_SOURCE}"
-            variables["TAG"] = configuration.service.image_tag
+            variables["TAG"] = tag
             statements.append(
                 allow("s3:GetObject", arns.bucket(f"{source_bucket}/{FIRST_IMAGE_SOURCE}"))
             )

@@ -164,7 +164,8 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
         "and `DeleteFunctionConcurrency`, `cloudwatch:DisableAlarmActions` and "
         "`EnableAlarmActions`, `states:StopExecution`, `logs:DeleteLogGroup`, "
         "`logs:GetLogEvents`, `secretsmanager:DeleteSecret`, `codebuild:StartBuild`, "
-        "`BatchGetBuilds`, `ListBuildsForProject` and `StopBuild`, "
+        "`BatchGetBuilds`, `ListBuildsForProject` and `StopBuild`, `ecr:PutImage` and "
+        "`BatchDeleteImage`, "
         "`elasticloadbalancing:DescribeLoadBalancerAttributes` and `ModifyLoadBalancerAttributes`, "
         "and permission to update an adopted service and its auto scaling. We haven't tested a "
         "restricted policy for blue/green.",

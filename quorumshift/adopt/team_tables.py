@@ -2,6 +2,7 @@
 
 import json
 import re
+import secrets
 from collections.abc import Mapping
 
 from quorumshift.config.service import Environment
@@ -33,6 +34,14 @@ def insert_team_tables(draft: str, tags: Mapping[str, str] | None = None, cluste
 def insert_email(draft: str, address: str) -> str:
     """Set ``notifications.email`` in a draft that has the team's tables."""
     return draft.replace(_EXAMPLE_EMAIL, f"email = {json.dumps(address, ensure_ascii=False)}", 1)
+
+
+def insert_id(draft: str) -> str:
+    """Add a random ``service.id`` below the draft's ``service.name``."""
+    line = f'id = "{secrets.token_hex(8)}" # tells this service from others with the same name\n'
+    return re.sub(
+        r"(?ms)^\[service\]\n.*?^name *=.*?\n", lambda name: name[0] + line, draft, count=1
+    )
 
 
 def _guess_environment(tags: Mapping[str, str], cluster: str) -> tuple[str, str]:

@@ -1,7 +1,9 @@
-"""Stops a command from acting on one environment with another environment's configuration file.
+"""Stops a command from acting on one environment with the file of another environment or service.
 
 Staging and production often share a service name, so the wrong profile finds stacks that look
-right. The check reads the deployment stack's template, as other commands already do.
+right. So does another team's file, which only ``service.id`` tells apart.
+
+The check reads the deployment stack's template, as other commands already do.
 """
 
 import argparse
@@ -19,9 +21,11 @@ from quorumshift.cli.stored_configuration import READ_SECONDS, find_stored_confi
 from quorumshift.config.settings import ENVIRONMENT_VARIABLE, VARIABLES_REQUEST
 from quorumshift.domain.environments import (
     ENVIRONMENT_KEY,
+    ID_KEY,
     explain_how_to_rename,
+    explain_other_id,
+    is_forced,
     is_protected,
-    is_rename_forced,
 )
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.serialization import get_mapping
@@ -55,17 +59,19 @@ class Service(Protocol):
 @dataclass(frozen=True, slots=True)
 class InstalledEnvironment:
     """The ``environment.name`` and ``environment.force_changes`` of the installed stacks, and
-    whether their configuration file stated that name."""
+    whether their configuration file stated that name. ``service_id`` is their ``service.id``, or
+    ``None`` if it's unknown."""
 
     name: str
     forced_keys: Collection[str] = ()
     is_stated: bool = False
+    service_id: str | None = None
 
     @classmethod
     def of(cls, configuration: Configuration, *, is_stated: bool) -> InstalledEnvironment:
-        """Take both keys from the stacks' configuration."""
+        """Take the keys from the stacks' configuration."""
         environment = configuration.environment
-        return cls(environment.name, environment.force_changes, is_stated)
+        return cls(environment.name, environment.force_changes, is_stated, configuration.service.id)
 
 
 def find_environment(
@@ -79,11 +85,11 @@ def find_environment(
     is_stated = bool(stack and stack.states_environment)
     if stored := find_stored_configuration(stack, of_any_mode=True):
         return InstalledEnvironment.of(stored, is_stated=is_stated)
-    name = ""
-    if stack and command in _STACK_COMMANDS:
-        name = stack.tagged_environment
-    elif is_unreadable and command in _DEPLOYING_COMMANDS:
-        name = _ask_observe_function(service)
+    if stack and command in _STACK_COMMANDS and stack.tagged_environment:
+        # These stacks are too old to store their configuration, and so have no ID.
+        return InstalledEnvironment(stack.tagged_environment, (), is_stated, service_id="")
+    is_deploying = is_unreadable and command in _DEPLOYING_COMMANDS
+    name = _ask_observe_function(service) if is_deploying else ""
     return InstalledEnvironment(name, is_stated=is_stated) if name else None
 
 
@@ -99,8 +105,39 @@ def _ask_observe_function(service: Service) -> str:
 def check_environment(
     service: Service, written: Configuration, installed: InstalledEnvironment
 ) -> str:
-    """Compare the file's environment with the installed one, and return any warning. Raises
-    ``WrongEnvironment`` if they differ and the command must not continue."""
+    """Compare the file's environment and ID with the installed ones, and return any warning.
+    Raises ``WrongEnvironment`` if they differ and the command must not continue."""
+    warnings = _check_name(service, written, installed), _check_id(service, written, installed)
+    return "\n".join(filter(None, warnings))
+
+
+def _check_id(service: Service, written: Configuration, installed: InstalledEnvironment) -> str:
+    command, file = service.options.verb, service.options.config
+    forced_keys = written.environment.force_changes
+    if installed.service_id is None or installed.service_id == written.service.id:
+        reminder = (
+            f'WARNING: Remove "{ID_KEY}" from environment.force_changes in {file}. While it\'s '
+            "there, this file can take over any service with the same name."
+        )
+        return reminder if ID_KEY in forced_keys else ""
+    mismatch = (
+        f"{file} and the installed service {service.names.root} in {_describe_account(service)} "
+        f"differ in {ID_KEY}"
+    )
+    if command in _STACK_COMMANDS and is_forced(ID_KEY, installed.forced_keys, forced_keys):
+        return f"WARNING: {mismatch}. Continuing, as environment.force_changes requests."
+    if command in _URGENT_COMMANDS:
+        raise WrongEnvironment(
+            f"{mismatch}. Nothing was changed. If you do mean the installed service, run:",
+            _build_command_without_file(service),
+        )
+    if command in _STACK_COMMANDS + _DEPLOYING_COMMANDS:
+        advice = explain_other_id(installed.service_id, installed.forced_keys)
+        raise WrongEnvironment(f"{mismatch}. Nothing was changed. {advice}")
+    return f"WARNING: {mismatch}."
+
+
+def _check_name(service: Service, written: Configuration, installed: InstalledEnvironment) -> str:
     command, file = service.options.verb, service.options.config
     name, forced_keys = written.environment.name, written.environment.force_changes
     if installed.is_stated and not written.environment.is_name_stated:
@@ -128,7 +165,7 @@ def check_environment(
         f"{file} is for the {name} environment, but {service.names.root} in "
         f"{_describe_account(service)} is {installed.name}"
     )
-    if command == "install" and is_rename_forced(installed.forced_keys, forced_keys):
+    if command == "install" and is_forced(ENVIRONMENT_KEY, installed.forced_keys, forced_keys):
         return (
             f"WARNING: {mismatch}. This update renames it to {name}, as environment.force_changes "
             "requests. Remove that entry afterwards."
@@ -146,16 +183,20 @@ def _build_refusal(
     command = service.options.verb
     refusal = f"{mismatch}. Nothing was changed. Check the profile and the Region"
     if command in _URGENT_COMMANDS:
-        words = replace_file_with_name(
-            service.options.arguments, service.names.root, service.account.region
-        )
         return WrongEnvironment(
-            f"{refusal}. If you do mean {installed.name}, run:", shlex.join(["quorumshift", *words])
+            f"{refusal}. If you do mean {installed.name}, run:",
+            _build_command_without_file(service),
         )
     refusal += f", or pass the file for {installed.name} with --config"
     if command == "install":
         refusal += f". {explain_how_to_rename(installed.forced_keys)}"
     return WrongEnvironment(refusal)
+
+
+def _build_command_without_file(service: Service) -> str:
+    arguments, region = service.options.arguments, service.account.region
+    words = replace_file_with_name(arguments, service.names.root, region)
+    return shlex.join(["quorumshift", *words])
 
 
 def replace_file_with_name(arguments: Sequence[str], name: str, region: str) -> list[str]:

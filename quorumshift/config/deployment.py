@@ -381,6 +381,8 @@ class Build:
     Arguments that look like secrets are rejected unless ``service.not_secret`` lists them."""
     submodules: bool = keyword(False, effect=SAFE)
     """Also checks out the repository's Git submodules."""
+    lfs: bool = keyword(False, effect=SAFE)
+    """Also downloads the files that are stored in Git LFS."""
     connection: str = keyword(
         "",
         effect=SAFE,

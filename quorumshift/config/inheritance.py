@@ -47,6 +47,8 @@ def read_config_file(path: Path) -> ConfigFile:
     if EXTENDS_KEY not in file.tables:
         return file
     base = _read_base(file, len(content))
+    if isinstance(service := base.tables.get("service"), dict):
+        service.pop("id", None)  # a file that extends another describes another service
     own_tables = {name: value for name, value in file.tables.items() if name != EXTENDS_KEY}
     source = replace(
         file.source,

@@ -103,6 +103,15 @@ class Service:
     """The prefix for the names of the resources that quorumshift creates, such as the
     ``<name>-service`` stack, the ``<name>-deploy`` state machine and the ``<name>-observe`` Lambda
     function."""
+    id: str = keyword(
+        "",
+        effect=CHECKED,
+        pattern=r"[A-Za-z0-9-]{0,64}",
+        allowed="up to 64 characters from A-Z, a-z, 0-9 and -",
+    )
+    """A random ID from ``init``, which tells this service from another one with the same name.
+    Commands refuse a file whose ID differs from the stacks', and ``extends`` doesn't inherit it.
+    See docs/guides/environments.md."""
     container: str = key(
         "app",
         effect=FIXED,

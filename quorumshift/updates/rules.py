@@ -11,7 +11,13 @@ from quorumshift.config import Configuration
 from quorumshift.config.effects import list_effects
 from quorumshift.config.keys import FIXED
 from quorumshift.config.tags import build_stack_tags
-from quorumshift.domain.environments import explain_how_to_rename, is_rename_forced
+from quorumshift.domain.environments import (
+    ENVIRONMENT_KEY,
+    ID_KEY,
+    explain_how_to_rename,
+    explain_other_id,
+    is_forced,
+)
 from quorumshift.domain.text import and_list
 from quorumshift.updates.access import check_images, check_kms_key, check_secrets
 from quorumshift.updates.clients import check_clients
@@ -64,14 +70,18 @@ def list_refusals(edit: Edit, service: RunningService) -> list[str]:
 
 
 def _check_environment(edit: Edit) -> Iterator[str]:
-    """Yield a refusal if the new configuration is another environment's."""
+    """Yield a refusal if the new configuration is another environment's or service's."""
     old, new = edit.old.environment, edit.new.environment
-    if old.name != new.name and not is_rename_forced(old.force_changes, new.force_changes):
+    forced_keys = old.force_changes, new.force_changes
+    if old.name != new.name and not is_forced(ENVIRONMENT_KEY, *forced_keys):
         yield (
             f"The configuration is for the {new.name} environment, but these stacks are "
             f"{old.name}. Check the account and the Region. "
             f"{explain_how_to_rename(old.force_changes)}."
         )
+    elif edit.old.service.id != edit.new.service.id and not is_forced(ID_KEY, *forced_keys):
+        advice = explain_other_id(edit.old.service.id, old.force_changes)
+        yield f"The configuration and these stacks differ in {ID_KEY}. {advice}."
 
 
 def _check_fixed_keys(edit: Edit, service: RunningService) -> Iterator[str]:

@@ -21,7 +21,7 @@ def repository(tmp_path, monkeypatch):
     """The current folder: a repository with a Dockerfile, and no remote."""
     root = tmp_path / "orders"
     root.mkdir()
-    (root / "Dockerfile").touch()
+    (root / "Dockerfile").write_text("FROM scratch\nEXPOSE 8080\n")
     git(root, "init", "--quiet")
     monkeypatch.setenv("GIT_CONFIG_GLOBAL", os.devnull)
     monkeypatch.chdir(root)

@@ -2,10 +2,12 @@
 
 import io
 import os
+import re
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
+import tomli_w
 import yaml
 
 from awsstage.core.world import CREDENTIALS
@@ -14,7 +16,7 @@ from quorumshift.adopt.github_workflow import find_workflows
 from quorumshift.cli import questions
 from quorumshift.cli.commands.install.takeover import explain_takeover
 from quorumshift.cli.main import main
-from quorumshift.config import load
+from quorumshift.config import load, override
 from quorumshift.config.inheritance import read_config_file
 from quorumshift.doctor.vpc import Subnet
 from quorumshift.domain.errors import InvalidRequest
@@ -37,7 +39,7 @@ def root(tmp_path, monkeypatch):
 def init(folder=".", *options, dockerfile="FROM scratch"):
     Path(folder).mkdir(parents=True, exist_ok=True)
     if dockerfile:
-        Path(folder, "Dockerfile").write_text(dockerfile)
+        Path(folder, "Dockerfile").write_text(dockerfile, "latin-1")
     with pytest.MonkeyPatch.context() as patch:
         patch.chdir(folder)
         assert main(["init", *options]) == 0
@@ -54,10 +56,20 @@ def read_workflow(file):
 @pytest.mark.parametrize(
     ("dockerfile", "port", "raft_port", "to_do"),
     [
-        ("FROM a", 8080, 8081, ""),
+        ("FROM a", 8080, 8081, "exposes no TCP port"),
         ("FROM a\nexpose 53/udp \\\n  3000/tcp\n# EXPOSE 1", 3000, 8081, ""),
         ("FROM a\nEXPOSE 7000 8081 2381 9000", 9000, 8081, ""),
-        ("FROM a\nEXPOSE 9100 8080", 8080, 8081, ""),
+        ("FROM a\nEXPOSE 9100 8080", 8080, 8081, "check that service.port (8080)"),
+        ("FROM a\nEXPOSE ${PORT:-5000}", 5000, 8081, ""),
+        ("FROM a\nARG HTTP=5000\nENV PORT=$HTTP\nEXPOSE $PORT", 5000, 8081, ""),
+        ("ARG P=5000\nFROM a\nARG P\nEXPOSE $P/tcp", 5000, 8081, ""),
+        ("FROM a\nENV P 4000\nFROM b\nEXPOSE $P", 8080, 8081, "exposes $P"),
+        ("FROM a\nEXPOSE 3000 5000-5010", 3000, 8081, "exposes 3000 and 5000-5010"),
+        ("FROM a\nEXPOSE 99999", 8080, 8081, "exposes 99999"),
+        ("FROM a\nEXPOSE 5000\nRUN python <<'END'\nfrom os import x\nEND", 5000, 8081, ""),
+        ("FROM a\nEXPOSE \\\n# was 4000 \\\n\n  5000", 5000, 8081, ""),
+        ("# escape=`\nFROM a\nWORKDIR C:\\\nEXPOSE `\n  5000", 5000, 8081, ""),
+        ("# Andr\xe9\nFROM a\nEXPOSE 5000", 5000, 8081, ""),
         ("FROM a\nEXPOSE 4001 4002", 4001, 8081, "check that service.port (4001)"),
         ("FROM a\nEXPOSE 8081", 8081, 8082, "serve raft.port on port 8082"),
         ("FROM a AS dev\nEXPOSE 2345\nFROM b\nENV PORT=5000\nEXPOSE ${PORT}", 5000, 8081, ""),
@@ -126,6 +138,67 @@ def test_staging_gets_its_own_file_name_branch_workflow_and_role(capsys):
     assert read_workflow(FILE)[1] == {"branches": [production.build.branch]}
     assert read_workflow("staging.toml")[1] == {"branches": [staging.build.branch]}
     assert staging.build.branch != production.build.branch
+
+
+PRODUCTION_ONLY = {
+    "service.environment": {"DB_HOST": "db.production", "log.level": "production\nonly"},
+    "service.secrets": {"JWT": "production"},
+    "service.policies": ["arn:aws:iam::123456789012:policy/production"],
+    "adopt.secrets": {"DB_URL": "production/db"},
+}
+MIGRATION = {"name": "migrate", "when": "pre-deploy", "command": ["migrate", "production"]}
+
+
+@pytest.mark.parametrize("server", ["http", "etcd", "nats"])
+def test_staging_copies_productions_settings_but_cannot_reach_its_resources(capsys, server):
+    init(".", "--server", server, dockerfile="FROM a\nEXPOSE 3000" if server == "http" else "")
+    tables = read_config_file(FILE).tables
+    checks = [] if server == "nats" else [{"name": "smoke", "path": "/smoke"}, MIGRATION]
+    shared = {"service.memory": 2048, "service.disk_gib": 30, "checks": checks}
+    override(tables, shared | PRODUCTION_ONLY)
+    FILE.write_text(tomli_w.dumps({"format": 4, **tables}))
+    init(".", "--environment", "staging", dockerfile="")
+
+    assert "to do: adapt service." in capsys.readouterr().err
+    file = Path("staging.toml")
+    production, staging = load(FILE), load(file)
+    assert "production" not in str(read_config_file(file).tables)
+    assert (staging.raft.dialect, staging.service.disk_gib) == (server, 30)
+    assert staging.service.port == production.service.port
+    assert staging.checks == production.checks[:-1]
+    assert staging.service.id not in ("", production.service.id)
+    assert staging.discovery.cloud_map != production.discovery.cloud_map
+
+    # Each to-do is valid where it stands.
+    to_dos = re.compile(
+        r'(?m)^# (?=(DB_|"log|JWT|policies.*production|\[\[checks|(name|when|command) =))'
+    )
+    file.write_text(to_dos.sub("", file.read_text()))
+    adapted = load(file)
+    assert adapted.checks == production.checks
+    assert adapted.service.policies == production.service.policies
+    assert adapted.service.environment.items() >= production.service.environment.items()
+    assert adapted.adopt.secrets["DB_URL"] == "production/db"
+
+
+def test_staging_says_so_if_productions_file_is_unreadable(capsys):
+    FILE.write_text("[service")
+    init(".", "--environment", "staging")
+    assert "to do: copy any settings" in capsys.readouterr().err
+
+
+def test_init_turns_on_submodules_and_lfs_only_for_a_context_that_has_them(root, capsys):
+    Path("a").mkdir()
+    Path("a/model.bin").touch()
+    git(root, "add", "a")
+    git(root, "update-index", "--add", "--cacheinfo", f"160000,{'1' * 40},a/proto")
+    Path(".gitattributes").write_text("*.bin filter=lfs")
+    Path(".gitmodules").write_text('[submodule "proto"]\nurl = git@github.com:acme/proto.git')
+    init("a")
+    assert "give proto an HTTPS URL" in " ".join(capsys.readouterr().err.split())
+    init("b")
+    builds = [load(folder / FILE).build for folder in "ab"]
+    assert [(build.submodules, build.lfs) for build in builds] == [(True, True), (False, False)]
 
 
 @pytest.mark.parametrize("server", ["etcd", "consul", "nats", "nomad", "vault", "zookeeper"])

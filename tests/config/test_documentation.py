@@ -47,6 +47,7 @@ EXAMPLES = {
     r".*path": (["/", "/health?serializable=true", "/v1/node:check"], ["health", "/a b"]),
     r".*command": (["--name=a b", "", "a\nb"], ["a\0"]),
     r"discovery\.cloud_map": (["orders.internal", "local"], ["orders.", "-a.internal"]),
+    r"service\.id": (["", "9f2c41d07be3a655"], ["a b"]),
     r"service\.image_tag": (["1.2-rc_3"], ["app:1"]),
     r".*time_zone": (["Europe/Berlin", "Etc/GMT+1"], ["Central Europe"]),
     r"(?!service|raft\.client_).*secret": (["orders/db", SECRET], [FUNCTION, "db#password"]),

@@ -15,4 +15,6 @@ def test_the_example_matches_what_init_writes_apart_from_the_environment(tmp_pat
     (block,) = (one for one in iter_code_blocks() if (one.page, one.language) == (PAGE, "toml"))
     example = tmp_path / "example.toml"
     example.write_text(block.text, encoding="utf-8")
-    assert load(example) == load(tmp_path / "quorumshift.toml", {"environment.name": "staging"})
+    assert load(example) == load(
+        tmp_path / "quorumshift.toml", {"environment.name": "staging", "service.id": ""}
+    )

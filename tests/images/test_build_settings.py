@@ -38,8 +38,8 @@ class Project:
     def build(self, architecture="x86_64", secrets=None, **settings):
         return self.run(make_buildspec(Build(**settings), architecture), architecture, secrets)
 
-    def run(self, buildspec, architecture, secrets=None):
-        variables = {
+    def run(self, buildspec, architecture, secrets=None, **variables):
+        variables |= {
             "REPOSITORY": self.repository,
             "CODEBUILD_RESOLVED_SOURCE_VERSION": COMMIT,
             "MACHINE": {"x86_64": "amd64", "arm64": "arm64"}[architecture],

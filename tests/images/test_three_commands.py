@@ -65,6 +65,7 @@ def main(layout, folder):
             project = terminal.project / path
             if layout != "etcd":
                 copy_example(project)
+                terminal.run(f"git add {path}")
             terminal.run(f"cd {path} && {INIT} --server {'etcd' if layout == 'etcd' else 'http'}")
             add_base_images(builder, project / "Dockerfile")
             if number:  # the simulated load balancers share one address

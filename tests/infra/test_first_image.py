@@ -17,7 +17,9 @@ KEY = "arn:aws:kms:us-east-1:123456789012:key/11111111-2222-3333-4444-5555555555
 def test_the_stack_has_the_build_settings_and_reads_only_its_own_upload(tmp_path):
     overrides = ACCOUNT_RESTRICTIONS | {"environment.upload_key": KEY, "environment.name": "prod"}
     options = ["--config", ETCD, "--output", tmp_path, "--overrides", json.dumps(overrides)]
-    subprocess.run([sys.executable, "-m", "infra", "--first-image", *options], cwd=ROOT, check=True)
+    subprocess.run(
+        [sys.executable, "-m", "infra", "--first-image=a", *options], cwd=ROOT, check=True
+    )
     (stack,) = (stack for stack in stacks_of(tmp_path) if stack.name.endswith("-first-image"))
     assert not stack.protected
 

@@ -161,7 +161,7 @@ class Miniature:
             stacks.append(Stack(f"{self.name}-{part}", template, key, objects, {}, protected))
         return stacks
 
-    def synthesize_build_stack(self):
+    def synthesize_build_stack(self, tag):
         name = f"{self.name}-first-image"
         project = build_resource(
             "CodeBuild::Project",
@@ -173,6 +173,7 @@ class Miniature:
                 "Type": "LINUX_CONTAINER",
                 "Image": "aws/codebuild/standard:7.0",
                 "ComputeType": "BUILD_GENERAL1_SMALL",
+                "EnvironmentVariables": [{"Name": "TAG", "Value": tag}],
             },
         )
         logs = build_resource("Logs::LogGroup", LogGroupName=f"/aws/codebuild/{name}")
@@ -227,8 +228,8 @@ def miniature(world, engine, role, tmp_path, capsys, monkeypatch):
     service = create_stage(world, engine)
     stacks = Miniature(service, role, tmp_path, capsys)
 
-    def synthesize(run, *_, first_image=False):
-        run.build_stack = stacks.synthesize_build_stack() if first_image else None
+    def synthesize(run, *_, first_image=""):
+        run.build_stack = stacks.synthesize_build_stack(first_image) if first_image else None
         return 0, stacks.synthesize()
 
     monkeypatch.setenv("AWS_ENDPOINT_URL", service.world.endpoint)

@@ -2,22 +2,40 @@
 
 import io
 import os
+import shutil
 import subprocess
 import tarfile
+import tempfile
+from pathlib import Path
 
 import pytest
 
+from quorumshift.config import Configuration
 from quorumshift.config.deployment import Build
 from quorumshift.config.folders import find_build_root
+from quorumshift.config.service import Service
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.install.build_files import list_build_files, pack_files
+from quorumshift.install.build_files import BuildFiles
+from quorumshift.starter import list_image_files
 
 GITHUB = "https://github.com/example-org/orders"
+SECRET = "made-up-secret"
+POINTER = "version https://git-lfs.github.com/spec/v1\n"
 
 
 @pytest.fixture(autouse=True)
 def no_git_settings(monkeypatch):
     monkeypatch.setenv("GIT_CONFIG_GLOBAL", os.devnull)
+
+
+@pytest.fixture
+def root(tmp_path):
+    """A repository with a staged Dockerfile, and no commit."""
+    root = tmp_path / "orders"
+    write(root, "Dockerfile", "quorumshift.toml")
+    git(root, "init", "--quiet")
+    git(root, "add", ".")
+    return root
 
 
 def write(root, *paths, text=""):
@@ -27,70 +45,189 @@ def write(root, *paths, text=""):
 
 
 def git(folder, *arguments):
-    subprocess.run(["git", *arguments], cwd=folder, check=True, capture_output=True)
+    identity = ["-c", "user.name=team", "-c", "user.email=team@example.com"]
+    return subprocess.check_output(["git", *identity, *arguments], cwd=folder, text=True).strip()
 
 
-@pytest.mark.parametrize("is_repository", [True, False])
-def test_files_that_git_ignores_are_left_out(tmp_path, is_repository):
-    write(tmp_path, "Dockerfile", "main.go", "naïve name.go", ".env", "api/key.pem")
-    write(tmp_path, ".gitignore", text=".env\n*.pem\n")
-    if is_repository:
-        git(tmp_path, "init")
-    files = list_build_files(tmp_path, Build())
-    assert files == [".gitignore", "Dockerfile", "main.go", "naïve name.go"]
+def commit(folder):
+    git(folder, "add", "--all")
+    git(folder, "commit", "--message", "files")
 
 
-def test_a_tracked_file_is_built_even_if_a_rule_matches_it_but_not_once_it_is_deleted(tmp_path):
-    write(tmp_path, "Dockerfile", "launcher.pyz", "old.go")
-    git(tmp_path, "init")
-    git(tmp_path, "add", ".")
-    write(tmp_path, ".git/info/exclude", text="*.pyz\n")
-    (tmp_path / "old.go").unlink()
-    assert list_build_files(tmp_path, Build()) == ["Dockerfile", "launcher.pyz"]
+def select(folder, server="http", **build):
+    configuration = Configuration(Service("a"), build=Build(**build))
+    file = folder / "quorumshift.toml"
+    file.touch()
+    return BuildFiles(file, configuration, list_image_files(server))
 
 
-@pytest.mark.parametrize(
-    ("rules", "kept"),
-    [
-        ("*.md", "LICENSE notes/a.md license/a.go"),
-        ("**/*.md", "LICENSE license/a.go"),
-        ("# LICENSE\n\n /notes/ \n", "LICENSE README.md license/a.go"),
-        ("LICENSE", "README.md notes/a.md license/a.go"),
-        ("*\n!license\n", "license/a.go"),
-        ("!notes/a.md\nnotes\n", "LICENSE README.md license/a.go"),
-        ("\ufeffnotes\r\n[^n]*\r\n!LICENSE\r\n", "LICENSE"),
-    ],
-)
-def test_dockerignore_follows_dockers_rules(tmp_path, rules, kept):
-    write(tmp_path, "Dockerfile", "README.md", "LICENSE", "notes/a.md", "license/a.go")
-    write(tmp_path, ".dockerignore", text=rules)
-    assert list_build_files(tmp_path, Build()) == sorted(
-        [".dockerignore", "Dockerfile", *kept.split()]
-    )
+def unpack(files):
+    """Unpack the upload, and check that no file or Git object in it has the secret."""
+    folder = Path(tempfile.mkdtemp(dir=files.root.parent))
+    with tarfile.open(fileobj=io.BytesIO(files.pack())) as archive:
+        archive.extractall(folder, filter="fully_trusted")
+        contents = [archive.extractfile(entry).read() for entry in archive if entry.isfile()]
+    if (folder / ".git").exists():
+        every_object = ["git", "cat-file", "--batch-all-objects", "--batch"]
+        contents.append(subprocess.check_output(every_object, cwd=folder))
+    assert SECRET.encode() not in b"".join(contents)
+    return folder
 
 
-def test_only_the_context_is_uploaded_with_the_dockerfile_and_its_own_ignore_file(tmp_path):
-    write(tmp_path, "deploy/Prod", "other/main.go", "server/main.go", "server/secret")
-    write(tmp_path, "deploy/Prod.dockerignore", text="secret\n.dockerignore\n")
-    write(tmp_path, "server/.dockerignore", text="main.go\n")
-    git(tmp_path, "init")
-    files = list_build_files(tmp_path, Build(dockerfile="deploy/Prod", context="./server/"))
-    assert files == ["deploy/Prod", "deploy/Prod.dockerignore", "server/main.go"]
+def list_uploaded(files):
+    folder = unpack(files)
+    paths = (path for path in folder.rglob("*") if path.is_symlink() or path.is_file())
+    names = (path.relative_to(folder).as_posix() for path in paths)
+    return sorted(name for name in names if not name.startswith(".git/"))
 
 
-@pytest.mark.parametrize(("submodules", "extra"), [(False, []), (True, ["lib/a.go"])])
-def test_a_submodule_is_uploaded_only_if_codebuild_would_check_it_out(tmp_path, submodules, extra):
-    write(tmp_path, "Dockerfile", "lib/a.go")
-    git(tmp_path, "init")
-    git(tmp_path / "lib", "init")
-    assert list_build_files(tmp_path, Build(submodules=submodules)) == ["Dockerfile", *extra]
+def test_tracked_files_are_uploaded_as_on_disk_and_untracked_ones_are_only_named(root):
+    write(root, "naïve name.go", "deleted.go", "ignored.md")
+    write(root, ".dockerignore", text="*.md")  # Docker applies it
+    git(root, "add", ".")
+    write(root, "naïve name.go", text="edited")
+    git(root, "rm", "--cached", "quorumshift.toml")
+    write(root, ".env", "infra/terraform.tfstate", "ignored.pem", ".github/a.yml", text=SECRET)
+    write(root, ".gitignore", text="*.pem")
+    (root / "deleted.go").unlink()
+    files = select(root)
+    expected = [".dockerignore", "Dockerfile", "ignored.md", "naïve name.go", "quorumshift.toml"]
+    assert list_uploaded(files) == expected
+    assert (unpack(files) / "naïve name.go").read_text() == "edited"
+    (sentence,) = files.describe_omissions()
+    assert ": .env and infra/terraform.tfstate. Run `git add`" in sentence
 
 
-def test_nothing_is_uploaded_if_git_cannot_say_what_it_ignores(tmp_path):
+@pytest.mark.parametrize("home_is_repository", [False, True])
+def test_outside_a_project_only_the_starters_files_are_uploaded(
+    root, monkeypatch, home_is_repository
+):
+    monkeypatch.setenv("HOME", str(root))
+    write(root, ".aws/credentials", text=SECRET)
+    commit(root)
+    if not home_is_repository:
+        shutil.rmtree(root / ".git")
+    write(root, "launcher.pyz", "quorumshift.toml")
+    files = select(root, "etcd")
+    assert list_uploaded(files) == ["Dockerfile", "launcher.pyz", "quorumshift.toml"]
+    assert not (unpack(files) / ".git").exists()
+    with pytest.raises(InvalidRequest, match="git init && git add"):
+        select(root)
+
+
+@pytest.mark.parametrize("is_worktree", [False, True])
+def test_the_git_folder_has_heads_commit_and_nothing_else(root, is_worktree):
+    write(root, "removed-earlier", ".env", text=SECRET)
+    commit(root)
+    (root / "removed-earlier").unlink()
+    commit(root)
+    write(root, "Dockerfile", text=f"{SECRET} in a stash")
+    git(root, "stash")
+    git(root, "remote", "add", "origin", f"https://{SECRET}@github.com/a/b")
+    if is_worktree:
+        git(root, "worktree", "add", "../worktree")
+        root = root.with_name("worktree")
+    git(root, "rm", "--cached", ".env")
+    upload = unpack(select(root))
+    assert git(upload, "log", "--format=%H") == git(root, "rev-parse", "HEAD")
+    assert git(upload, "status", "--porcelain") == "D .env"
+
+
+def test_links_are_never_followed(root):
+    write(root, "config/key", "was-a-file")
+    (root / "link").symlink_to(".env")
+    commit(root)
+    write(root, ".env", "../outside/key", text=SECRET)
+    shutil.rmtree(root / "config")
+    (root / "config").symlink_to("../outside")
+    (root / "was-a-file").unlink()
+    (root / "was-a-file").symlink_to("../outside/key")
+    assert list_uploaded(select(root)) == ["Dockerfile", "link", "quorumshift.toml", "was-a-file"]
+
+
+def test_a_local_copy_that_no_push_would_include_is_replaced_by_the_stored_one(root):
+    write(root, "encrypted", "skipped", "assumed", "sparse", text="stored")
+    write(root, ".gitattributes", text="encrypted filter=git-crypt")
+    commit(root)
+    git(root, "update-index", "--skip-worktree", "skipped", "sparse")
+    git(root, "update-index", "--assume-unchanged", "assumed")
+    write(root, "encrypted", "skipped", "assumed", text=SECRET)
+    (root / "sparse").unlink()
+    assert (unpack(select(root)) / "sparse").read_text() == "stored"
+
+
+def test_only_the_context_is_uploaded_with_a_linked_dockerfile_and_its_ignore_file(root):
+    write(root, "deploy/release", "deploy/Prod.dockerignore", "server/main.go", "other/main.go")
+    (root / "deploy/Prod").symlink_to("release")
+    commit(root)
+    write(root, "other/notes")
+    files = select(root, dockerfile="deploy/Prod", context="./server/")
+    expected = ["deploy/Prod", "deploy/Prod.dockerignore", "deploy/release", "server/main.go"]
+    assert list_uploaded(files) == expected
+    assert not (unpack(files) / ".git").exists()
+    assert not [*files.describe_omissions()]
+
+
+@pytest.mark.parametrize(("target", "advice"), [("new", "git add"), ("../new", "outside")])
+def test_a_dockerfile_that_git_does_not_track_is_refused(root, target, advice):
+    (root / "Prod").symlink_to(target)
+    commit(root)
+    write(root, target)
+    with pytest.raises(InvalidRequest, match=advice):
+        select(root, dockerfile="Prod")
+
+
+def test_a_submodules_tracked_files_are_uploaded_if_codebuild_would_check_them_out(root):
+    write(root, "lib/a.go")
+    git(root / "lib", "init")
+    commit(root / "lib")
+    commit(root)
+    write(root, "lib/.env", text=SECRET)
+    without, files = select(root), select(root, submodules=True)
+    assert [*(unpack(without) / "lib").iterdir()] == []
+    assert "build.submodules" in next(without.describe_omissions())
+    assert list_uploaded(files) == ["Dockerfile", "lib/a.go", "quorumshift.toml"]
+    assert "lib/.env" in next(files.describe_omissions())
+    shutil.rmtree(root / "lib/.git")
+    with pytest.raises(InvalidRequest, match="git submodule update"):
+        select(root, submodules=True)
+
+
+def test_an_lfs_file_is_uploaded_if_codebuild_would_download_it(root):
+    write(root, "model", text=POINTER)
+    write(root, ".gitattributes", text="model filter=lfs")
+    git(root, "-c", "filter.lfs.process=", "-c", "filter.lfs.required=false", "add", ".")
+    with pytest.raises(InvalidRequest, match="git lfs pull"):
+        select(root, lfs=True)
+    write(root, "model", text="weights")
+    assert (unpack(select(root, lfs=True)) / "model").read_text() == "weights"
+    assert (unpack(select(root)) / "model").read_text() == POINTER
+
+
+@pytest.mark.parametrize(("file_mode", "mode"), [("true", 0o644), ("false", 0o755)])
+def test_a_file_has_the_mode_that_git_would_record(root, file_mode, mode):
+    git(root, "config", "core.fileMode", file_mode)
+    git(root, "update-index", "--chmod=+x", "Dockerfile")
+    (root / "Dockerfile").chmod(0o600)
+    assert (unpack(select(root)) / "Dockerfile").stat().st_mode & 0o777 == mode
+
+
+def test_the_hash_changes_with_the_files_the_commit_and_the_settings_only(root):
+    hashes = [select(root).compute_hash(), select(root, args={"A": "1"}).compute_hash()]
+    write(root, "Dockerfile", text="FROM scratch")
+    hashes.append(select(root).compute_hash())
+    commit(root)
+    hashes.append(select(root).compute_hash())
+    write(root, ".env")
+    (root / "Dockerfile").touch()
+    assert (len({*hashes}), select(root).compute_hash()) == (4, hashes[-1])
+
+
+def test_nothing_is_uploaded_if_git_cannot_say_what_it_tracks(tmp_path):
     write(tmp_path, "Dockerfile")
     write(tmp_path, ".git", text="gitdir: missing")
     with pytest.raises(InvalidRequest, match="cannot ask Git which files"):
-        list_build_files(tmp_path, Build())
+        select(tmp_path)
 
 
 def test_paths_start_at_the_repository_root_unless_only_the_first_image_is_built(tmp_path):
@@ -100,14 +237,3 @@ def test_paths_start_at_the_repository_root_unless_only_the_first_image_is_built
     assert find_build_root(file, Build(repository=GITHUB)) == tmp_path
     assert find_build_root(file, Build(dockerfile="db/Dockerfile")) == tmp_path
     assert find_build_root(file, Build()) == tmp_path / "db"
-
-
-def test_the_archive_has_the_modes_of_a_clone_and_does_not_follow_links(tmp_path):
-    write(tmp_path, "private.conf", "start")
-    (tmp_path / "private.conf").chmod(0o600)
-    (tmp_path / "start").chmod(0o700)
-    (tmp_path / "link").symlink_to(tmp_path.parent)
-    packed = pack_files(tmp_path, ["private.conf", "start", "link"])
-    with tarfile.open(fileobj=io.BytesIO(packed)) as archive:
-        private, start, link = archive.getmembers()
-    assert (private.mode, start.mode, link.issym()) == (0o644, 0o755, True)

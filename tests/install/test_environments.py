@@ -72,6 +72,45 @@ def test_production_file_operates_staging_but_does_not_change_its_stacks(miniatu
     assert "has no executions yet" in output
 
 
+@pytest.mark.parametrize(("installed", "written"), [("a1", "b2"), ("a1", ""), ("", "b2")])
+def test_another_id_changes_nothing_unless_it_is_forced(miniature, capsys, installed, written):
+    miniature.edit({"service.id": installed})
+    miniature.run(INSTALL)
+    miniature.edit({"service.id": written})
+    uninstall = f"uninstall --yes --delete-service {miniature.name}"
+    advice = f'set service.id to "{installed}"' if installed else "remove service.id"
+    for command in (INSTALL, uninstall, "deploy --image v2 --yes"):
+        assert advice in miniature.refuse(command)
+    assert "differ in service.id" in miniature.run("history")
+    for command in ("rollback --yes", "recover", "stop"):
+        line = miniature.refuse(command).partition("run: quorumshift ")[2]
+        assert line == f"{command.split()[0]} --name {miniature.name} --region {REGION}"
+    main(line.split())
+    assert "has no executions yet" in capsys.readouterr().err
+
+    miniature.edit({"environment.force_changes": ["service.id"]})
+    miniature.refuse(f"{uninstall} --dry-run", 0)
+    miniature.run(INSTALL)
+    miniature.edit({"service.id": "c3"})  # the entry has been used up
+    assert "first install without" in miniature.refuse(INSTALL)
+
+
+def test_an_id_is_not_inherited(tmp_path):
+    base, own = tmp_path / "base.toml", tmp_path / "own.toml"
+    assert main(["init", "--server", "etcd", "--name", "orders", "--config", str(base)]) == 0
+    own.write_text('extends = "base.toml"')
+    assert (len(load(base).service.id), load(own).service.id) == (16, "")
+    own.write_text('extends = "base.toml"\nservice.id = "b2"')
+    assert load(own).service.id == "b2"
+
+
+def test_a_drafted_guard_has_an_id_of_its_own(tmp_path):
+    files = [tmp_path / "first.toml", tmp_path / "second.toml"]
+    for file in files:
+        GuardedAccount().draft(file)
+    assert len({"", *(load(file).service.id for file in files)}) == 3
+
+
 def remove_environment_name(miniature):
     text = miniature.file.read_text()
     miniature.file.write_text(re.sub(r'name = "(prod|dev)"\n', "", text))

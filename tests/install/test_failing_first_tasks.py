@@ -131,7 +131,7 @@ def test_install_explains_a_crash_and_continues_with_a_corrected_image(miniature
     output = miniature.run(INSTALL, 1)
     assert output.count("Essential container in task exited; exit code 1") == 1
     assert f"log group /ecs/{miniature.name}, ends with: told to exit" in output
-    assert "To build a corrected image, set service.image_tag" in output
+    assert "Correct your files, or set service.image_tag" in output
     assert "keep stopping" in output
 
     set_service(miniature, "normal")

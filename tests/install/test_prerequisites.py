@@ -11,13 +11,16 @@ from awsstage.codebuild.builds import CommandFailed
 from awsstage.ecr import images
 from awsstage.testing.service import engine
 from quorumshift.adapters.aws.codebuild import CodeBuilds
+from quorumshift.cli.main import main
+from quorumshift.config import load
 from quorumshift.doctor.account import find_github_provider
 from quorumshift.install.assembly import FIRST_IMAGE_SOURCE
+from tests.cli.test_init_git import git
 from tests.install.miniature import miniature
 
 __all__ = ["engine", "miniature"]
 
-INSTALL, BROKEN, INTERRUPTED = "install --yes", 1, 130
+INSTALL, BROKEN, USAGE, INTERRUPTED = "install --yes", 1, 2, 130
 
 
 class Builder:
@@ -26,14 +29,15 @@ class Builder:
     def __init__(self, miniature):
         self.miniature, self.uploads, self.outcome = miniature, [], None
 
-    def __call__(self, _project, _commit):
+    def __call__(self, project, _commit):
         source = self.miniature.client("s3").get_object(Bucket=self.bucket, Key=FIRST_IMAGE_SOURCE)
         with tarfile.open(fileobj=io.BytesIO(source["Body"].read())) as archive:
-            self.uploads.append(archive.getnames())
+            self.uploads.append([entry.name for entry in archive if entry.isfile()])
         if self.outcome:
             return self.outcome()
         world = self.miniature.stage.world
-        return images.push(world, self.miniature.name, "v1", "module").partition("@")[2]
+        (tag,) = (variable["value"] for variable in project["environment"]["environmentVariables"])
+        return images.push(world, self.miniature.name, tag, tag).partition("@")[2]
 
     @property
     def bucket(self):
@@ -50,6 +54,8 @@ def builder(aws, miniature, monkeypatch):
     monkeypatch.setattr(aws.builds, "builder", builder)
     monkeypatch.setattr("quorumshift.cli.commands.install.first_image.PAUSE_SECONDS", 0.1)
     miniature.file.with_name("Dockerfile").write_text("FROM scratch\n")
+    git(miniature.file.parent, "init")
+    git(miniature.file.parent, "add", "Dockerfile")
     miniature.edit({"service.image_tag": "v1"})
     return builder
 
@@ -64,10 +70,12 @@ def test_install_creates_what_is_missing_once_and_uninstall_keeps_it(miniature, 
     if provider := find_github_provider(iam):  # the tests share an account
         iam.delete_open_id_connect_provider(OpenIDConnectProviderArn=provider)
     miniature.edit({"github.repository": "example-org/orders"})
+    miniature.file.with_name(".env").write_text("PASSWORD=made-up")
 
     preview = miniature.refuse("install --dry-run", 0)
     assert f"creates the ECR repository {miniature.name} and the IAM identity provider" in preview
     assert "from Dockerfile and 1 other file" in preview
+    assert "Git doesn't track them: .env. Run `git add`" in preview
     assert not any((describe_repository(miniature), find_github_provider(iam), builder.uploads))
 
     miniature.run(INSTALL)
@@ -81,6 +89,52 @@ def test_install_creates_what_is_missing_once_and_uninstall_keeps_it(miniature, 
     preview = miniature.refuse("install --dry-run", 0)
     assert f"starts with the image {miniature.name}:v1 from ECR" in preview
     assert "also creates" not in preview
+
+
+def read_digest(miniature, tag):
+    found = miniature.client("ecr").describe_images(
+        repositoryName=miniature.name, imageIds=[{"imageTag": tag}]
+    )
+    return found["imageDetails"][0]["imageDigest"]
+
+
+def test_a_reinstall_builds_changed_files_and_keeps_the_old_image(miniature, builder):
+    dockerfile = miniature.file.with_name("Dockerfile")
+    miniature.run(INSTALL)
+    old = read_digest(miniature, "v1")
+    dockerfile.write_text("FROM corrected\n")
+    assert "CodeBuild" not in miniature.run(INSTALL)  # a running service's tag never moves
+    miniature.run(f"uninstall --yes --delete-service {miniature.name}")
+
+    assert "The tag v1 moves" in miniature.run(INSTALL)
+    assert (read_digest(miniature, "v1") != old, len(builder.uploads)) == (True, 2)
+    miniature.run(f"uninstall --yes --delete-service {miniature.name}")
+    dockerfile.write_text("FROM scratch\n")
+    assert "built from these files earlier" in miniature.refuse("install --dry-run", 0)
+
+
+def test_a_reinstall_refuses_an_image_that_a_deployment_had_replaced(miniature, builder):
+    world, name = miniature.stage.world, miniature.name
+    images.push(world, name, "v1", "old")
+    deployed = images.push(world, name, "v2", "new")
+    assert f"starts with the image {name}:v1" in miniature.refuse("install --dry-run", 0)
+    for image in (deployed, f"{name}:v1"):  # a stack update follows the deployment
+        container = {"name": "app", "image": image, "memory": 128}
+        miniature.client("ecs").register_task_definition(
+            family=load(miniature.file).names.family, containerDefinitions=[container]
+        )
+    assert 'Set service.image_tag to "v2"' in miniature.refuse(INSTALL, USAGE)
+    options = ["--config", str(miniature.file), "--region", "us-east-1"]
+    assert main(["install", "--dry-run", "--skip-check", "first image", *options]) == 0
+    miniature.edit({"service.image_tag": "v2"})
+    assert f"starts with the image {name}:v2" in miniature.refuse("install --dry-run", 0)
+    assert not builder.uploads
+
+
+def test_another_services_first_image_is_neither_started_nor_replaced(miniature, builder):
+    for tag in ("v1", "first-billing-0123456789ab"):
+        images.push(miniature.stage.world, miniature.name, tag, "module")
+    assert "the first image of the service billing" in miniature.refuse(INSTALL, USAGE)
 
 
 def test_a_failed_build_creates_no_service_and_uninstall_removes_its_stack(miniature, builder):

@@ -50,7 +50,7 @@ def test_the_rolling_cluster_has_no_load_balancer_and_sends_clients_to_the_launc
         "rolling",
         LoadBalancer(internal=False),
     )
-    assert written.service == replace(usual.service, trial_path="")
+    assert written.service == replace(usual.service, trial_path="", id=written.service.id)
     assert [check.path for check in written.checks] == [CLIENT_CHECK_PATH]
     assert written.raft == replace(usual.raft, lock_minutes=48 * 60)
     assert written.discovery == usual.discovery

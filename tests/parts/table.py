@@ -26,7 +26,7 @@ PARTS = {
         "etcd-other-clients",
         "patroni",
     ),
-    "build": ("buildah", "docker-registry", "go"),
+    "build": ("buildah", "docker-registry", "git-lfs", "go"),
     "snaketron": (),
     "opentofu": ("opentofu", "zookeeper", "ecs-deploy"),
     "zookeeper": ("zookeeper",),

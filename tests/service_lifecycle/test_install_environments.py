@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from quorumshift.config import load
 from tests.docs.blocks import iter_code_blocks
 from tests.service_lifecycle.terminal import Terminal
 
@@ -129,10 +130,12 @@ def main(folder):
     terminal.run("quorumshift init --server etcd")
     terminal.edit_configuration(SETTINGS | {"service.environment.ETCD_LOG_LEVEL": "info"})
     terminal.edit_configuration({"environment.name": "prod"})
+    service_id = load(terminal.file).service.id
     terminal.file.rename(terminal.project / "base.toml")
     for text in list_blocks("toml"):  # each block's first line is a comment with its file's name
         (terminal.project / text.split()[1]).write_text(text)
     terminal.file = terminal.project / "production.toml"
+    terminal.edit_configuration({"service.id": service_id})  # the manual says to move it
     command = [sys.executable, "-m", __spec__.name, "staging", terminal.project / "staging.toml"]
     with (
         subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as peer,

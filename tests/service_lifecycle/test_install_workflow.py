@@ -15,7 +15,7 @@ from botocore.exceptions import ClientError
 from tests.service_lifecycle.terminal import Terminal
 from tests.service_lifecycle.test_install import INSTALL
 
-USAGE = 2
+REFUSED = 4
 
 
 @pytest.mark.slow
@@ -60,9 +60,9 @@ def main(folder, engine):
             sign_in("main")
 
         second = f"{INSTALL} --config second/quorumshift.toml"
-        assert "give it a different service.name" in terminal.run(second, USAGE)
+        assert "give it a different service.name" in terminal.run(second, REFUSED)
         file = terminal.project / "second" / "quorumshift.toml"
-        forced = '[environment]\nforce_changes = ["build.dockerfile"]'
+        forced = '[environment]\nforce_changes = ["service.id"]'
         file.write_text(file.read_text().replace("[environment]", forced))
         terminal.run(second)
 

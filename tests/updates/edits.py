@@ -107,7 +107,7 @@ CHECKS = {
     "checks.command": STEP | {"command": ["migrate"]},
 }
 SAME_VALUE = {
-    "new": "service.name service.container service.image_tag environment.name "
+    "new": "service.name service.id service.container service.image_tag environment.name "
     "environment.permissions_boundary names.service names.cluster names.family names.application "
     "names.deployment_group names.repository names.topic notifications.topic "
     "notifications.slack_secret build.branch build.dockerfile github.environment raft.secret "

@@ -274,3 +274,11 @@ def test_an_adopted_services_desired_count_can_only_follow_its_task_count():
     edit = make_edit({}, {"service.desired_count": 5}, ROOT / "examples/adopt/quorumshift.toml")
     assert "--desired-count 5" in " ".join(list_refusals(edit, FakeService(desired_count=3)))
     assert not list_refusals(edit, FakeService(desired_count=5))
+
+
+def test_the_stacks_refuse_another_id_unless_an_update_forces_it():
+    ours, theirs = {"service.id": "a1"}, {"service.id": "b2"}
+    force = {"environment.force_changes": ["service.id"]}
+    assert "differ in service.id" in explain_refusal(ours, theirs)
+    assert not explain_refusal(ours, theirs | force)
+    assert explain_refusal(ours | force, theirs | {"environment.force_changes": []})

@@ -76,7 +76,8 @@ def add_to(verb: Any) -> None:
         "--environment",
         metavar="NAME",
         help="production (the default) or staging, which gets its own name, branch and workflow. "
-        "If quorumshift.toml exists, staging's file is staging.toml",
+        "If quorumshift.toml exists, staging's file is staging.toml, and starts with a copy of "
+        "its settings",
     )
     verb.add_argument(
         "--host",
@@ -123,7 +124,7 @@ def _run(options: argparse.Namespace) -> int:
     from quorumshift.adopt.cost import describe_cost
     from quorumshift.adopt.github_workflow import Draft
     from quorumshift.adopt.running_service import short_name
-    from quorumshift.adopt.team_tables import insert_email
+    from quorumshift.adopt.team_tables import insert_email, insert_id
     from quorumshift.cli.new_starter import draft_new_service
     from quorumshift.cli.questions import ask, parse_email
     from quorumshift.config import load
@@ -150,11 +151,12 @@ def _run(options: argparse.Namespace) -> int:
             content = starter.build_files(server, name, options.engine or "")[starter.CONFIGURATION]
             then = f"resolve the TO DO comments in the file, then {then}"
         draft = Draft(target, {target: content}, list(left))
-    text = draft.files[target].decode()
+    text = insert_id(draft.files[target].decode())
     is_needed = is_protected(tomllib.loads(text)["environment"]["name"])
     given = options.email if is_needed else options.email or ""
     if email := ask("Email address for alerts (or Enter to skip)", given, parse_email):
-        draft.files[target] = insert_email(text, email).encode()
+        text = insert_email(text, email)
+    draft.files[target] = text.encode()
     starter.write_new_files(draft.files)
     if is_new or options.from_service:
         draft.to_dos += _unreadable(target, draft.to_dos)

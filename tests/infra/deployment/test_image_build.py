@@ -13,7 +13,8 @@ import pytest
 from infra.deployment.buildspec import make_buildspec
 from quorumshift.config import load
 from quorumshift.config.deployment import Build
-from quorumshift.install.build_files import pack_files
+from quorumshift.install.build_files import pack_entries
+from quorumshift.install.tracked_files import FILE, Entry
 from tests.images.buildspec_runner import run_buildspec
 from tests.infra.template import Template, merge_stacks
 from tests.synthesized import (
@@ -146,8 +147,7 @@ def test_only_a_throttled_build_is_tried_again(building, error, failures, exit_c
 
 def test_the_first_image_is_built_from_the_upload_with_every_setting(building, tmp_path_factory):
     local = tmp_path_factory.mktemp("local")
-    (local / "Prod").write_text("FROM scratch")
-    (local / "upload").write_bytes(pack_files(local, ["Prod"]))
+    (local / "upload").write_bytes(pack_entries({"Prod": Entry(FILE, b"FROM scratch")}))
     build = Build(dockerfile="Prod", context="server", target="runtime", args={"A": "1"})
     building.buildspec = make_buildspec(build, "x86_64", is_first=True)
     assert building.run(SOURCE=str(local / "upload"), TAG="v1") == (0, FIRST_DIGEST)

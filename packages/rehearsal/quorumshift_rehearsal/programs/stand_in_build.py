@@ -37,11 +37,12 @@ class StandInBuilder:
         repository = variables["REPOSITORY"]
         try:
             if commit:
-                return self._push(repository, commit)
+                return self._push(repository, commit, commit)
+            is_first = repository not in self._dockerfiles
             self._dockerfiles[repository] = _find_etcd_starter(self._download(variables["SOURCE"]))
-            digest = self._push(repository, variables["TAG"])
-            if variables["TAG"] == "v1":  # two more images to deploy
-                self._push(repository, images.NEW_TAG)
+            digest = self._push(repository, variables["TAG"], "1")
+            if is_first:  # two more images to deploy
+                self._push(repository, images.NEW_TAG, images.NEW_TAG.removeprefix("v"))
                 images.push_command(self._world, repository, "bad", "bad", CRASH_COMMAND)
         except (CannotStart, ClientError) as error:  # an interrupted `install` deletes its upload
             raise RuntimeError(str(error)) from error
@@ -55,8 +56,8 @@ class StandInBuilder:
             archive.extractall(folder, filter="tar")
         return folder
 
-    def _push(self, repository: str, tag: str) -> str:
-        target = (self._world, repository, tag, tag.removeprefix("v"))
+    def _push(self, repository: str, tag: str, version: str) -> str:
+        target = (self._world, repository, tag, version)
         if dockerfile := self._dockerfiles.get(repository):
             image = images.push_launcher(*target, dockerfile)
         elif self._command:

@@ -19,7 +19,7 @@ def add_install(command: Any) -> None:
         "the guard for rolling deployments. The command checks the prerequisites, previews the "
         "changes, and asks for confirmation. If they're missing, it also creates the ECR "
         "repository and GitHub's identity provider, and has CodeBuild build a new service's first "
-        "image from your local files. It finishes when the voting nodes are locked with ECS "
+        "image from your tracked files. It finishes when the voting nodes are locked with ECS "
         "task scale-in protection. For blue/green, it refuses an edit that would harm the running "
         "tasks, and any update during a deployment. A guard's update is rolled back if the guard "
         "can no longer reach the nodes. You must have installed quorumshift with its `cdk` extra, "

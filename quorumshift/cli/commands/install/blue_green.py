@@ -93,7 +93,7 @@ class _Installation:
         zone, obstacles = choose_zone(self._service, self._installed)
         if obstacles:
             return installer.refuse(obstacles)
-        exit_code, stacks = installer.synthesize(first_image=self._prerequisites.builds_image)
+        exit_code, stacks = installer.synthesize(first_image=self._prerequisites.tag_to_build)
         if exit_code:
             return exit_code
         failed_creations = creation.read_failed_creations(installer.stacks, self._installed)

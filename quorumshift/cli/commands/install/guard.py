@@ -169,7 +169,7 @@ def install(service: Service) -> int:
         return installer.print_result(StackEnding.REFUSED, (), f"Nothing was installed. {refusal}")
     exit_code, stacks = installer.synthesize(
         lambda: _find_retained_log_group(installer, stack),
-        first_image=installer.prerequisites.builds_image,
+        first_image=installer.prerequisites.tag_to_build,
     )
     if exit_code:
         return exit_code

@@ -145,12 +145,13 @@ class Installer:
         )
 
     def synthesize(
-        self, find_retained_log: Callable[[], str] = lambda: "", *, first_image: bool = False
+        self, find_retained_log: Callable[[], str] = lambda: "", *, first_image: str = ""
     ) -> tuple[int, list[Stack]]:
         """Run the CDK app, and return its exit code and its stacks in dependency order.
 
         ``find_retained_log`` returns the name of an existing log group that the stacks should reuse
-        instead of creating, or an empty string. ``first_image`` also sets ``build_stack``.
+        instead of creating, or an empty string. ``first_image`` is the tag for
+        ``build_stack`` to push, if that stack is needed.
         """
         options = self.options
         with tempfile.TemporaryDirectory(prefix="quorumshift-assembly-") as folder:
@@ -159,7 +160,7 @@ class Installer:
             if options.libraries:
                 arguments += ["--libraries", str(options.libraries)]
             if first_image:
-                arguments.append("--first-image")
+                arguments += ["--first-image", first_image]
             if exit_code := run_module("install", "infra", *arguments):
                 return exit_code, []
             stacks = {stack.name: stack for stack in stacks_of(Path(folder), find_retained_log())}

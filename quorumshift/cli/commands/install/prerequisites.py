@@ -3,20 +3,19 @@ provider and its first image. Other services may share these, so ``uninstall`` k
 
 from quorumshift.cli.commands.install.first_image import build_first_image, delete_build_stack
 from quorumshift.cli.commands.install.installer import Installer
+from quorumshift.cli.commands.install.starting_image import StartingImage
 from quorumshift.cli.service import tell
-from quorumshift.config.folders import find_build_root
 from quorumshift.config.github_trust import AUDIENCE, ISSUER
 from quorumshift.doctor.account import find_github_provider
 from quorumshift.doctor.queries import look_up
-from quorumshift.domain.text import and_list, format_count
-from quorumshift.install.build_files import list_build_files, pack_files
+from quorumshift.domain.text import and_list
 from quorumshift.install.creation import ignore_existing
 
 _NO_REPOSITORY = "RepositoryNotFoundException"
 
 
 class Prerequisites:
-    """Finds out what is missing. Anything that can't be read is assumed to exist.
+    """Finds out what is missing. A repository or provider that can't be read is assumed to exist.
 
     An update creates only what an edit has made necessary, so that it never fails over something
     else that is missing. It may be the fix for an incident.
@@ -26,7 +25,6 @@ class Prerequisites:
         self._installer = installer
         self._configuration = configuration = installer.service.configuration
         self._repository = configuration.names.repository
-        self._image = f"{self._repository}:{configuration.service.image_tag}"
         self._creates_service = is_first and not configuration.adopt.service
 
         def is_new(key: str, value: str) -> bool:
@@ -42,24 +40,12 @@ class Prerequisites:
             is_new("github.repository", configuration.github.repository)
             and look_up(lambda: find_github_provider(iam)).absent
         )
-        self._files: list[str] = []
-        if self._creates_service and self._lacks_image():
-            self._root = find_build_root(installer.options.config, configuration.build)
-            if (self._root / configuration.build.dockerfile).is_file():  # or else `doctor` fails
-                self._files = list_build_files(self._root, configuration.build)
-
-    def _lacks_image(self) -> bool:
-        ecr = self._installer.service.client("ecr")
-        image_ids = [{"imageTag": self._configuration.service.image_tag}]
-        return look_up(
-            lambda: ecr.describe_images(repositoryName=self._repository, imageIds=image_ids),
-            "ImageNotFoundException",
-            _NO_REPOSITORY,
-        ).absent
+        self._image = StartingImage(installer.service) if self._creates_service else None
 
     @property
-    def builds_image(self) -> bool:
-        return bool(self._files)
+    def tag_to_build(self) -> str:
+        """The first image's tag, or an empty string if nothing has to be built."""
+        return self._image.tag_to_build if self._image else ""
 
     def show(self) -> None:
         """Print what ``create`` would do, as part of the preview."""
@@ -68,19 +54,14 @@ class Prerequisites:
             shared.append("the IAM identity provider for GitHub Actions")
         if shared:
             tell(f"This also creates {and_list(shared)}, which `uninstall` keeps.")
-        if self._files:
-            build = self._configuration.build
-            tell(
-                f"CodeBuild builds the first image, {self._image}, from {build.dockerfile} and "
-                f"{format_count(len(self._files) - 1, 'other file')} in {self._root}."
-            )
-        elif self._creates_service:
-            tell(f"The service starts with the image {self._image} from ECR.")
+        if self._image:
+            self._image.show()
 
     def create(self) -> None:
         """Create what is missing. Raises ``StackFailed``."""
         client = self._installer.service.client
-        source = pack_files(self._root, self._files) if self._files else b""
+        files = self._image.files if self._image else None
+        source = files.pack() if files and self.tag_to_build else b""
         if self._lacks_repository:
             tags = self._configuration.environment.tags.items()
             with ignore_existing():
@@ -94,7 +75,8 @@ class Prerequisites:
                 client("iam").create_open_id_connect_provider(
                     Url=f"https://{ISSUER}", ClientIDList=[AUDIENCE]
                 )
-        if self._creates_service:
+        if self._image:
             delete_build_stack(self._installer)
-        if stack := self._installer.build_stack:
-            build_first_image(self._installer, stack, source)
+            if stack := self._installer.build_stack:
+                build_first_image(self._installer, stack, source)
+            self._image.add_tag()

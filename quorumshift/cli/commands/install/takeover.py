@@ -1,4 +1,7 @@
-"""Keeps ``install`` from taking over the stacks of another service that has the same name."""
+"""Keeps ``install`` from taking over the stacks of another service that has the same name.
+
+This only guesses, and so is only for a file and stacks that both have no ``service.id``.
+"""
 
 from pathlib import Path
 
@@ -12,10 +15,14 @@ from quorumshift.domain.errors import InvalidRequest
 def refuse_takeover(service: Service) -> None:
     """Raise ``InvalidRequest`` if the installed stacks build another program than the file does."""
     written, file = service.configuration, service.options.config
-    if written.build.repository:
+    if written.build.repository and not written.service.id:
         stack = read_deployment_stack(lambda: service.account, service.names)
         installed = find_stored_configuration(stack, of_any_mode=True)
-        if installed and (reason := explain_takeover(installed, written, file)):
+        if (
+            installed
+            and not installed.service.id
+            and (reason := explain_takeover(installed, written, file))
+        ):
             raise InvalidRequest(reason)
 
 

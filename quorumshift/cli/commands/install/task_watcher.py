@@ -11,7 +11,7 @@ from quorumshift.install.stacks import Existing, StackFailed, Stacks
 from quorumshift.names import Names
 
 _HINTS = {
-    "Essential container": "To build a corrected image, set service.image_tag to a new tag.",
+    "Essential container": "Correct your files, or set service.image_tag to a corrected image.",
     "container health checks": "Check service.health_command. Without it, the image needs curl.",
     "ELB health checks": "Check service.health_path, and the port on which the image listens.",
     "CannotPull": "Check service.image_tag, service.architecture and the subnets' route to ECR.",
