@@ -25,7 +25,7 @@ type list struct {
 	bugs  *bugs
 }
 
-type bugs struct{ lossySave bool }
+type bugs struct{ lossySave, lossyLoad bool }
 
 func (l *list) String() string {
 	l.lock.Lock()
@@ -53,7 +53,9 @@ func (l *list) Snapshot() (raft.FSMSnapshot, error) {
 
 func (l *list) Restore(file io.ReadCloser) error {
 	content, err := io.ReadAll(file)
-	l.items = strings.Fields(string(content))
+	if !l.bugs.lossyLoad {
+		l.items = strings.Fields(string(content))
+	}
 	return err
 }
 

@@ -253,6 +253,9 @@ func (m *machine) Restore(file io.ReadCloser) error {
 		}
 		return err
 	}
+	if len(at.Checksums) == 0 {
+		m.storeFirstChecksums(next, at.Index)
+	}
 	m.progress.accepted.Store(m.mismatched)
 	m.progress.since.Store(at.Index)
 	m.delivered = at.Index

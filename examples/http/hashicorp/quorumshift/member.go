@@ -100,7 +100,10 @@ func newMember(n *node, id string, h history, data *storage) *member {
 
 // start runs the library. The state must be loaded.
 func (m *member) start() (err error) {
-	m.machine.snapshotBytes.Store(m.newestSnapshot().Size)
+	newest := m.newestSnapshot()
+	m.machine.snapshotBytes.Store(newest.Size)
+	m.entries.hidesFirst.Store(false) // it may also be the last entry, which the library reads now
+	defer m.dropFirstEntry(newest.Index)
 	m.raft, err = raft.NewRaft(m.config, m.machine, m.entries, m.entries, ownSnapshots{m.snapshots, m}, m.transport)
 	if err == nil {
 		m.log.member.Store(m)

@@ -1,6 +1,7 @@
 package quorumshift
 
 import (
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -27,8 +28,8 @@ func (s *storage) rebuild(acceptDataLoss bool) error {
 	target := m.progress.applied.Load()
 	for i, meta := range append(snapshots, &raft.SnapshotMeta{}) {
 		// Entries before another node's snapshot may be ones that were never committed.
-		isSuperseded := i > 0 && meta.Index < m.progress.since.Load()
-		if isSuperseded || meta.Index < target && (first == 0 || first > meta.Index+1) {
+		isSuperseded := meta.Index < m.progress.since.Load()
+		if i > 0 && (isSuperseded || meta.Index < target && (first == 0 || first > meta.Index+1)) {
 			break
 		}
 		base, err := s.loadBase(meta.ID, acceptDataLoss)
@@ -47,7 +48,6 @@ func (s *storage) rebuild(acceptDataLoss bool) error {
 				return err
 			}
 		}
-		s.dropFirstEntry(meta.Index)
 		return nil
 	}
 	return errBadSnapshot
@@ -73,16 +73,35 @@ func (s *storage) loadBase(id string, acceptDataLoss bool) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
+	if len(at.Checksums) == 0 {
+		if stored, _ := s.entries.Get(checksumsKey(at.Index)); stored != nil {
+			_ = json.Unmarshal(stored, &at.Checksums)
+		}
+	}
 	loaded, err := m.loadVerified(content, at, acceptDataLoss || at.Index == m.progress.accepted.Load())
 	if err != nil {
 		return 0, err
 	}
-	if at.Index > m.progress.applied.Load() && at.File != "" { // the crash interrupted its installation
+	if at.Index > m.progress.applied.Load() { // the crash interrupted its installation
 		m.progress.since.Store(at.Index)
 	}
 	m.adopt(loaded, at)
 	return at.Index, nil
 }
+
+// storeFirstChecksums lets a restart verify a snapshot that came without checksums, as one from /restore does.
+func (m *machine) storeFirstChecksums(loaded *instance, index uint64) {
+	sums, _ := loaded.computeChecksums(hashed)
+	document, err := json.Marshal(sums)
+	if err == nil {
+		err = m.entries.Set(checksumsKey(index), document)
+	}
+	if err != nil {
+		slog.Warn("a restart won't be able to verify this snapshot", "index", index, "error", err)
+	}
+}
+
+func checksumsKey(index uint64) []byte { return fmt.Append(nil, "checksums ", index) }
 
 func (m *machine) replay(from, to uint64) error {
 	for index := from; index <= to; index++ {

@@ -3,6 +3,7 @@ package quorumshift
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"net/http"
 	"path/filepath"
@@ -95,6 +96,21 @@ func TestRestartWithOnlyALossySnapshotIsStuckUntilTheLossIsAccepted(t *testing.T
 	expect(t, n.state(), "b")
 }
 
+func TestRestartVerifiesARestoredSnapshot(t *testing.T) {
+	t.Parallel()
+	n := foundCluster(t, 1)[0]
+	n.lifecycle.Lock()
+	check(n.discard("a test"))
+	n.lifecycle.Unlock()
+	hash := sha256.Sum256([]byte("a"))
+	must(n.restore(bytes.NewReader(append([]byte("a"), hash[:]...))))
+	n.restart()
+	expect(t, n.state(), "a")
+	n.bugs.lossyLoad = true
+	n.restart()
+	expect(t, n.condition().Stuck, "badSnapshot")
+}
+
 func TestPanicHaltsWithACleanStateUntilTheCommandIsSkipped(t *testing.T) {
 	t.Parallel()
 	n := foundCluster(t, 1)[0]
@@ -152,6 +168,26 @@ func TestNextServerFinishesAnInterruptedLoneRestart(t *testing.T) {
 		until(t, "the news", func() bool { return len(one.saved().Replaced) == 1 })
 		expect(t, one.active() != nil, one == n)
 	}
+}
+
+// The leader's snapshot may count a new leader's empty entry, which its receiver doesn't have yet.
+func TestRestartRightAfterReceivingASnapshot(t *testing.T) {
+	t.Parallel()
+	n := foundCluster(t, 1)[0]
+	m := n.member.Load()
+	m.stop()
+	check(m.entries.DeleteRange(2, 100))
+	members := raft.Configuration{Servers: []raft.Server{voter(m.id), voter(memberID(n.address, "gone"))}}
+	sink := must(m.snapshots.Create(raft.SnapshotVersionMax, 50, 1, members, 1, m.transport))
+	check(writePreamble(sink, preamble{position: position{51, memberList{1, members.Servers}}}))
+	check(text("a").Persist(sink))
+	check(sink.Close())
+	check(m.load())
+	n.restart()
+	expect(t, n.state(), "a")
+	check(n.member.Load().entries.DeleteRange(1, 1))
+	n.restart()
+	expect(t, n.state(), "a")
 }
 
 func TestRestartDeletesUnfinishedFiles(t *testing.T) {

@@ -1,6 +1,7 @@
 package quorumshift
 
 import (
+	"cmp"
 	"context"
 	"encoding/json/v2"
 	"errors"
@@ -96,8 +97,52 @@ func receivePorts(control *net.UnixConn) (offered keptPorts) {
 	return offered
 }
 
+var errRestarting = errors.New("this node's server is restarting. Try again")
+
+// standInAPI keeps `recover` working even if the program dies before it calls Run.
+func (s *supervisor) standInAPI() http.Handler {
+	return endpoint(func(w http.ResponseWriter, r *http.Request) error {
+		saved, err := readRecord(s.folder)
+		if err != nil {
+			return err
+		}
+		c := s.vitals.condition()
+		if saved.Member.Folder == "" {
+			c.Stuck = ""
+		}
+		switch r.URL.Path {
+		case "/member":
+			writeJSON(w, http.StatusOK, describeTask(saved, saved.hasData(), c))
+		case "/retire":
+			return answerRetire(w, r, func(task string) error {
+				if err := checkRetire(task, saved, c); err != nil {
+					return err
+				}
+				return s.retire(saved.ID)
+			})
+		default:
+			writeJSON(w, http.StatusServiceUnavailable, problem{Error: errRestarting.Error(), condition: c, ID: saved.ID})
+		}
+		return nil
+	})
+}
+
+// retire kills the server first, because that may just have read the record.
+func (s *supervisor) retire(id string) error {
+	s.turn.Lock()
+	defer s.turn.Unlock()
+	_ = s.server.Kill()
+	<-s.exited
+	saved, err := readRecord(s.folder)
+	if err != nil || saved.ID != id {
+		return cmp.Or(err, errRestarting)
+	}
+	saved.retire()
+	return (&recorder{folder: s.folder}).write(saved)
+}
+
 // standIn answers on the ports until close is called.
-func (k *keptPorts) standIn(folder string, v *vitals) {
+func (k *keptPorts) standIn(admin http.Handler) {
 	if k.standIns != nil {
 		return
 	}
@@ -106,18 +151,11 @@ func (k *keptPorts) standIn(folder string, v *vitals) {
 		if err != nil {
 			continue
 		}
-		isAdmin := k.IsAdmin[i]
-		server := newHTTPServer(withHealth(k.HealthPaths, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			reply := problem{Error: "this node's server is restarting. Try again"}
-			if isAdmin {
-				reply.condition = v.condition()
-			}
-			if saved, err := readRecord(folder); err == nil && isAdmin && r.URL.Path == "/member" {
-				writeJSON(w, http.StatusOK, describeTask(saved, saved.hasData(), reply.condition))
-			} else {
-				writeJSON(w, http.StatusServiceUnavailable, reply)
-			}
-		})))
+		var handler http.Handler = endpoint(func(http.ResponseWriter, *http.Request) error { return errRestarting })
+		if k.IsAdmin[i] {
+			handler = admin
+		}
+		server := newHTTPServer(withHealth(k.HealthPaths, handler))
 		k.standIns = append(k.standIns, server)
 		go func() { _ = server.Serve(listener) }()
 	}

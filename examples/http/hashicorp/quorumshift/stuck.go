@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"net/http"
 	"time"
+	"uuid"
 )
 
 const stuckPollInterval = 500 * time.Millisecond
@@ -61,27 +62,47 @@ func haveHealthyQuorum(peers []report, h history) bool {
 
 // serveRetire makes a stuck node give up its member, so that it can't come back after a recovery.
 func (n *node) serveRetire(w http.ResponseWriter, r *http.Request) error {
+	return answerRetire(w, r, func(task string) error {
+		n.lifecycle.Lock()
+		defer n.lifecycle.Unlock()
+		if err := checkRetire(task, n.saved(), n.condition()); err != nil {
+			return err
+		}
+		if err := n.commit((*record).retire); err != nil {
+			return err
+		}
+		n.unload()
+		n.dormant.Swap(nil).close()
+		n.endStuck()
+		return nil
+	})
+}
+
+func answerRetire(w http.ResponseWriter, r *http.Request, retire func(task string) error) error {
 	var request struct {
 		Node string `json:"node"`
 	}
 	if err := readJSON(r, &request); err != nil {
 		return err
 	}
-	n.lifecycle.Lock()
-	defer n.lifecycle.Unlock()
-	switch saved := n.saved(); {
-	case request.Node != saved.Node:
-		return conflict("this task is %s, not %s", saved.Node, request.Node)
-	case saved.Member.Folder == "" || n.condition().Stuck == "":
-		return conflict("this node is not stuck")
-	}
-	slog.Warn("retiring this node's member", "member", n.currentID())
-	if err := n.commit(func(r *record) { r.ID, r.Retired, r.Member = n.newID(), r.Member.Folder, memberRecord{} }); err != nil {
+	if err := retire(request.Node); err != nil {
 		return err
 	}
-	n.unload()
-	n.dormant.Swap(nil).close()
-	n.endStuck()
+	slog.Warn("this node has retired its member")
 	writeJSON(w, http.StatusAccepted, struct{}{})
 	return nil
+}
+
+func checkRetire(task string, saved *record, c *condition) error {
+	switch {
+	case task != saved.Node:
+		return conflict("this task is %s, not %s", saved.Node, task)
+	case saved.Member.Folder == "" || c.Stuck == "":
+		return conflict("this node is not stuck")
+	}
+	return nil
+}
+
+func (r *record) retire() {
+	r.ID, r.Retired, r.Member = memberID(addressOf(r.ID), uuid.New().String()), r.Member.Folder, memberRecord{}
 }

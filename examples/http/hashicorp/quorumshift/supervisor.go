@@ -53,6 +53,11 @@ type supervisor struct {
 	signals  chan os.Signal
 	stopping bool
 	ports    keptPorts
+
+	// turn is held while the supervisor starts a server, or changes the record because no server can.
+	turn   sync.Mutex
+	server *os.Process
+	exited chan struct{} // closed once that server has ended
 }
 
 func supervise() (exitCode int, err error) {
@@ -81,7 +86,7 @@ func supervise() (exitCode int, err error) {
 		}
 		// A stuck server does its own waiting, unless it dies before it gets that far.
 		if s.vitals.streak.Load() > crashLoopLength && time.Since(started) < time.Second {
-			s.ports.standIn(s.folder, s.vitals)
+			s.ports.standIn(s.standInAPI())
 			time.Sleep(time.Second)
 		}
 	}
@@ -89,12 +94,20 @@ func supervise() (exitCode int, err error) {
 
 // runServer returns once the server has exited.
 func (s *supervisor) runServer() (exitCode int, err error) {
+	s.turn.Lock()
 	server, control, err := s.startServer()
 	if err != nil {
+		s.turn.Unlock()
 		return 1, err
 	}
 	defer control.Close()
-	exited := inBackground(server.Wait)
+	exited := make(chan struct{})
+	s.server, s.exited = server.Process, exited
+	s.turn.Unlock()
+	go func() {
+		_ = server.Wait()
+		close(exited)
+	}()
 	offers := make(chan keptPorts, 1)
 	go func() { offers <- receivePorts(control) }()
 	late := time.After(standInDelay)
@@ -107,7 +120,7 @@ func (s *supervisor) runServer() (exitCode int, err error) {
 			}
 			_ = server.Process.Signal(received)
 		case <-late:
-			s.ports.standIn(s.folder, s.vitals)
+			s.ports.standIn(s.standInAPI())
 		case offered := <-offers:
 			s.keep(offered)
 			late, offers = nil, nil

@@ -63,6 +63,10 @@ func newAPI(c *counter, entries *quorumshift.Log) http.Handler {
 }
 
 func main() {
+	quorumshift.Supervise()
+	if _, err := os.Stat(os.TempDir() + "/fail-before-run"); err == nil {
+		log.Fatal("planted before Run")
+	}
 	service := quorumshift.Service[*counter]{New: func() *counter { return &counter{} }, Handler: newAPI}
 	if err := quorumshift.Run(service, os.Args[1:]); err != nil {
 		log.Fatal(err)
