@@ -56,7 +56,8 @@ _FIXES = {
     "restored members": "have POST /restore store the upload as Raft's own snapshot, so that the "
     "leader sends it to each new member, which must first discard another cluster's data",
     "pause": "have PUT /raft/hold pause the only voter, which then reports its hold and no leader",
-    "health without a quorum": "answer service.health_path on every node, without asking Raft",
+    "health without a quorum": "answer service.health_path on every node, without asking Raft. The "
+    "packages do if you start them with that path in QUORUMSHIFT_HEALTH_PATH, as the stacks do",
     "restarting alone": "have POST /restart-alone keep the cluster ID, the state and the whole log",
 }
 """What to do about each check, unless its failure is a ``_Failed``."""
@@ -340,7 +341,11 @@ class _DataCheck:
     def _check_health(self, first: Reply) -> str:
         reply = self.request_health() if first.ok else first
         if not reply.ok:
-            _require_listener(self.nodes.spare, self.configuration.service.health[0])
+            service = self.configuration.service
+            is_separate = service.health[0] != service.port
+            _require_listener(
+                self.nodes.spare, service.health[0], "HEALTH" if is_separate else "SERVICE"
+            )
             raise ChangeRefused(f"{reply.text}, so ECS would stop the survivors of an outage")
         return reply.text
 
@@ -433,14 +438,14 @@ def _make_pair() -> tuple[str, str]:
     return f"raft-check-{secrets.token_hex(4)}", secrets.token_hex(8)
 
 
-def _require_listener(address: str, port: int) -> None:
+def _require_listener(address: str, port: int, purpose: str = "SERVICE") -> None:
     try:
         socket.create_connection((address, port), TIMEOUT_SECONDS).close()
     except OSError as error:
         raise _Failed(
             f"cannot connect to port {port} of {address}: {error}",
             "start the nodes with the ports in the configuration file. The examples need "
-            f"QUORUMSHIFT_SERVICE_PORT={port}",
+            f"QUORUMSHIFT_{purpose}_PORT={port}",
         ) from None
 
 

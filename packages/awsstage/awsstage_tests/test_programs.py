@@ -13,6 +13,7 @@ before each run, returns true. ``127.0.0.9`` is an arbitrary task address.
 
 import os
 import signal
+import socket
 import subprocess
 import sys
 
@@ -20,7 +21,7 @@ import pytest
 
 from awsstage.cloudmap.hosts import write_etc
 from awsstage.ecr import images
-from awsstage.ecs.tasks import health
+from awsstage.ecs.tasks import health, localhost
 from awsstage.testing.service import engine, service, until
 from awsstage_tests.programs import (
     READY,
@@ -234,6 +235,24 @@ def test_failed_health_commands_count_once_the_program_listens(service):
     assert task.wanted
     (get_task_directory(service, task) / "go").touch()
     until(lambda: not task.wanted)
+    assert task.stopped_reason == "Task failed container health checks"
+
+
+def test_a_socket_on_the_tasks_address_does_not_count_as_localhost():
+    for address, is_reached in (("127.0.0.9", False), ("127.0.0.1", True)):
+        with socket.create_server((address, 0)) as server:
+            port = server.getsockname()[1]
+            assert (port in localhost.list_ports_on_localhost([os.getpid()])) is is_reached
+            assert port not in localhost.list_ports_on_localhost([os.getppid()])
+
+
+@pytest.mark.slow
+def test_a_check_of_localhost_fails_if_the_task_listens_only_on_its_address(service, monkeypatch):
+    monkeypatch.setattr(service.engine, "checks_localhost", True)
+    monkeypatch.setattr(health, "STARTUP_GRACE_SECONDS", 1)
+    check = {"command": ["CMD", "echo", "http://localhost:8080/"], "retries": 1}
+    (task,) = launch(service, define(service, healthCheck=check))
+    until(lambda: not task.wanted, 60)
     assert task.stopped_reason == "Task failed container health checks"
 
 

@@ -193,6 +193,7 @@ def _check_cluster(options: argparse.Namespace) -> int:
     from quorumshift.doctor.checks import CheckState
     from quorumshift.probe.data_check import prepare_data_check
     from quorumshift.probe.nodes import parse_nodes
+    from quorumshift.probe.package_check import check_package_settings
     from quorumshift.probe.raft_check import RaftCheck
 
     _validate_options(options)
@@ -207,6 +208,8 @@ def _check_cluster(options: argparse.Namespace) -> int:
         policy = Policy(settle_deadline_seconds=options.patience)
         check = RaftCheck(raft, SystemClock(), policy, nodes.addresses, interrupted.is_set, api)
         groups = [check.reads()]
+        if kind.is_own_code:
+            groups += check_package_settings(raft.observe(nodes.addresses), options.config)
         if options.change:
             # Signals only set a flag, so that the check can still remove the spare node.
             install_signal_handler(lambda *_: interrupted.set())

@@ -333,6 +333,7 @@ def main(scenario, program, engine, folder, terminal_class=Terminal):
         terminal.edit_configuration({"environment.name": "dev"})
     with EmptyAccount(terminal, command=(command,)) as account:
         account.aws.schedules.hold(account.configuration.names.backup)  # the test fires it
+        account.ecs.checks_localhost = True
         client = account.world.client
         client("ecr").create_repository(repositoryName="orders", imageTagMutability="IMMUTABLE")
         client("iam").create_open_id_connect_provider(

@@ -36,6 +36,8 @@ class Scheduler:
     ``stage_variables``: whether new tasks get ``AWSSTAGE_TASK_ADDRESS`` and the other variables
     that don't exist on AWS.
     ``least_start_seconds``: the minimum real time that a task takes to start, at any speed.
+    ``checks_localhost``: whether a health check of ``localhost`` fails unless the task listens
+    there. Most programs can't, because the tasks share that address (see ``tasks.localhost``).
     """
 
     def __init__(self, world: World) -> None:
@@ -44,6 +46,7 @@ class Scheduler:
         self.deployments = Deployments(world)
         self.stage_variables = True
         self.least_start_seconds = 0.0
+        self.checks_localhost = False
         self.agent = Agent(world)
         self.cloud_map = CloudMap(world)
         self.reaper = Reaper()

@@ -143,7 +143,10 @@ class _Installation:
         be the fix, and ``doctor`` would report every edit as a difference from the stacks."""
         if self._deployed:
             return []
-        if obstacles := new_service.check_access(self._installer):
+        if obstacles := [
+            *new_service.check_access(self._installer),
+            *new_service.check_package(self._service),
+        ]:
             return obstacles
         groups = doctor.run_checks(self._service)
         recipient = new_service.explain_missing_recipient(self._service, groups)

@@ -165,6 +165,8 @@ def install(service: Service) -> int:
     warn_about_todo_comments(service.options.config)
     if obstacles := new_service.check_access(installer):
         return installer.refuse(obstacles)
+    if not stack and (obstacles := new_service.check_package(service)):
+        return installer.refuse(obstacles)
     if refusal := _find_refusal(installer, guard, has_stack=bool(stack)):
         return installer.print_result(StackEnding.REFUSED, (), f"Nothing was installed. {refusal}")
     exit_code, stacks = installer.synthesize(

@@ -5,8 +5,10 @@ from collections.abc import Sequence
 from quorumshift.cli.commands.install.installer import Installer
 from quorumshift.cli.service import Service
 from quorumshift.config.clients import CLIENT_GROUP_OUTPUT, list_clients
+from quorumshift.config.packages import list_package_conflicts
 from quorumshift.doctor.checks import CheckState, Group
 from quorumshift.doctor.notifications import SUBSCRIPTIONS_CHECK
+from quorumshift.doctor.package_copies import find_built_copies
 from quorumshift.domain.text import and_list
 from quorumshift.install.changes import Obstacle
 from quorumshift.install.connecting import describe_connection
@@ -21,6 +23,15 @@ def check_access(installer: Installer) -> list[Obstacle]:
         return []
     network = installer.stacks.describe(f"{installer.name}-network")
     return [] if network and network.works else [Obstacle(refusal)]
+
+
+def check_package(service: Service) -> list[Obstacle]:
+    """Return an obstacle for each setting that the Raft package in the image can't follow. Only a
+    first installation may call this, because an update may be the fix for an incident."""
+    conflicts = list(list_package_conflicts(service.configuration))
+    if not (conflicts and find_built_copies(service.options.config, service.configuration)):
+        return []
+    return [Obstacle(f"{problem}. To fix this, {fix}.") for problem, fix in conflicts]
 
 
 def explain_missing_recipient(service: Service, groups: Sequence[Group]) -> str:

@@ -121,6 +121,10 @@ class Container:
             process.wait()
             return False
 
+    def list_processes(self) -> set[int]:
+        """Return the IDs of the container's processes."""
+        return processes.list_task_processes(self._mark, self._session)
+
     def end(self) -> None:
         """Kill the container's remaining processes, and prevent further health checks."""
         with self._lock:

@@ -27,6 +27,7 @@ class Host(Protocol):
 
     stage_variables: bool
     least_start_seconds: float
+    checks_localhost: bool
     agent: Agent
     cloud_map: CloudMap
     reaper: Reaper

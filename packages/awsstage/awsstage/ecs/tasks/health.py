@@ -2,8 +2,8 @@
 
 Like ECS, the simulator runs the command in the container, but for ``curl URL`` it sends the request
 itself, if the image has curl (``Image.simulates_curl``). ``localhost`` in a URL means the task's
-own address. The interval speeds up with the simulated clock. The time that a real process gets to
-start and to respond doesn't.
+own address (but see ``localhost``). The interval speeds up with the simulated clock. The time that
+a real process gets to start and to respond doesn't.
 """
 
 import functools

@@ -11,7 +11,7 @@ from typing import Any
 from awsstage.core.limits import LoadAwareTimeout
 from awsstage.core.world import World
 from awsstage.ecr import images
-from awsstage.ecs.tasks import environment, health, processes, targets
+from awsstage.ecs.tasks import environment, health, localhost, processes, targets
 from awsstage.ecs.tasks.container import CannotRun, Container, prepare_volumes
 from awsstage.ecs.tasks.log_driver import LogDriver
 from awsstage.ecs.tasks.record import (
@@ -192,10 +192,14 @@ class TaskLife:
     def _run_health_check(self, check: health.HealthCheck) -> bool:
         """Run the health check once. If it fails before the process has begun to listen, raise
         ``ConnectionRefusedError``, so that :func:`health.watch` allows more time."""
-        if not check.command:
-            return health.probe_url(check.url, check.timeout)
         assert self._container is not None
         task = self.task
+        if self._host.checks_localhost:
+            wanted = localhost.list_localhost_ports(task.container["healthCheck"]["command"])
+            if wanted - localhost.list_ports_on_localhost(self._container.list_processes()):
+                raise ConnectionRefusedError
+        if not check.command:
+            return health.probe_url(check.url, check.timeout)
         ports = [mapping["containerPort"] for mapping in task.container.get("portMappings", [])]
         started = task.proved or health.is_listening(task.own_address, ports)
         try:

@@ -34,11 +34,16 @@ def kill_task_processes(mark: str, session: int = 0) -> None:
     started a new session, so either match is enough.
     """
     handled = {os.getpid()}
-    while pids := {pid for pid in _list_pids() - handled if _belongs_to_task(pid, mark, session)}:
+    while pids := list_task_processes(mark, session) - handled:
         handled |= pids  # one of them may fork before the signal comes, hence the loop
         for pid in pids:
             with contextlib.suppress(OSError):
                 os.kill(pid, signal.SIGKILL)
+
+
+def list_task_processes(mark: str, session: int = 0) -> set[int]:
+    """Return every process that has ``mark`` in its environment or is in ``session``."""
+    return {pid for pid in _list_pids() if _belongs_to_task(pid, mark, session)}
 
 
 def list_leaf_processes(pid: int) -> list[int]:
