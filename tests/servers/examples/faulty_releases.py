@@ -72,10 +72,43 @@ def build_without_checksums(folder):
     return str(folder / "node")
 
 
-def build_openraft_releases(folder):
+def build_failing_hashicorp(folder):
+    """Build a server whose version N panics at the key ``panics-in-N``. It crashes when it loads its
+    data while its working directory has a file named ``crash``."""
+    shutil.copytree(HASHICORP, folder)
+    failures = {
+        '"maps"\n': '"maps"\n"os"\n',
+        "*store { return": '*store {\nif _, err := os.Stat("crash"); err == nil { os.Exit(9) }\nreturn',
+        "\ts.set(command": 'if command.Key == "/kv/panics-in-"+os.Getenv("QUORUMSHIFT_IMAGE_VERSION")'
+        ' { panic("a bad command") }\ns.set(command',
+    }
+    _edit(folder / "store.go", failures)
+    run_go("build", "-buildvcs=false", "-o", "node", folder=folder)
+    return str(folder / "node")
+
+
+def build_failing_openraft(folder):
+    """See ``build_failing_hashicorp``."""
+    failures = {
+        "#[derive(Clone, Default)]": "#[derive(Clone)]",
+        "impl Store {": """impl Default for Store {
+            fn default() -> Self {
+                if std::path::Path::new("crash").exists() { std::process::exit(9) }
+                Self(Default::default())
+            }
+        }
+        impl Store {""",
+        "self.0.insert_mut(": """let version = std::env::var("QUORUMSHIFT_IMAGE_VERSION").unwrap();
+        assert_ne!(key, format!("panics-in-{version}"));
+        self.0.insert_mut(""",
+    }
+    return build_openraft_releases(folder, failures)
+
+
+def build_openraft_releases(folder, edits=_RUST):
     """The program has its own name, so that it can share the example's compiled libraries."""
     shutil.copytree(OPENRAFT, folder, ignore=shutil.ignore_patterns("target"))
-    _edit(folder / "src" / "store.rs", _RUST)
+    _edit(folder / "src" / "store.rs", edits)
     with (folder / "Cargo.toml").open("a") as manifest:
         manifest.write('\n[[bin]]\nname = "faulty-releases"\npath = "src/main.rs"\n')
     environment = {**os.environ, "CARGO_TARGET_DIR": str(TOOLS / "cargo")}

@@ -134,7 +134,11 @@ def leave_a_halt(account, terminal):
     service.put("second")
     halt(service, "panics-in-2")
     terminal.run("quorumshift recover --confirm orders")
-    assert [service.get(key) for key in ("first", "second", "panics-in-2")] == ["paid", "paid", None]
+    assert [service.get(key) for key in ("first", "second", "panics-in-2")] == [
+        "paid",
+        "paid",
+        None,
+    ]
     service.wait_until_whole()
     assert "Data matches on 3 members" in terminal.run("quorumshift verify")
 

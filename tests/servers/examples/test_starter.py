@@ -315,11 +315,12 @@ def require_snapshots(account, terminal):
     terminal.run("quorumshift deploy --image v2 --yes")
 
 
-def main(scenario, program, engine, folder, terminal_class=Terminal):
+@contextlib.contextmanager
+def open_account(scenario, command, engine, folder, terminal_class=Terminal):
+    """Yield an empty account with two versions of the program, and a terminal after `init`."""
     from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
     from tests.service_lifecycle.service import SETTINGS
 
-    command = EXAMPLES[program]() if program in EXAMPLES else build_with_bug(program, folder / "go")
     terminal = terminal_class(folder)
     terminal.install_quorumshift()
     terminal.run("git init --quiet && git remote add origin git@github.com:acme/orders.git")
@@ -341,6 +342,12 @@ def main(scenario, program, engine, folder, terminal_class=Terminal):
         )
         for tag in ("v1", "v2"):
             account.push_image(tag)
+        yield account, terminal
+
+
+def main(scenario, program, engine, folder, terminal_class=Terminal):
+    command = EXAMPLES[program]() if program in EXAMPLES else build_with_bug(program, folder / "go")
+    with open_account(scenario, command, engine, folder, terminal_class) as (account, terminal):
         globals()[scenario](account, terminal)
 
 
