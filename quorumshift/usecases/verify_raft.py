@@ -71,7 +71,7 @@ class RaftVerifier:
             if refusal and not request.ignore_alarms:
                 # Green forwards to that leader, so its alarms would roll back the fix.
                 result["ignoredAlarms"] = sorted(alarm.name for alarm in self.read_alarms())
-                result["reasons"] = [*result["reasons"], f"Alarms are ignored, because {refusal}."]
+                result["reasons"][0] += f" Alarms are ignored, because {refusal}."
         if state.allows_degraded:
             # Another deployment could still swap the target groups' roles.
             require_no_deployment(self.find_active_deployment())

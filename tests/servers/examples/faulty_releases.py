@@ -73,14 +73,15 @@ def build_without_checksums(folder):
 
 
 def build_failing_hashicorp(folder):
-    """Build a server whose version N panics at the key ``panics-in-N``. It crashes when it loads its
-    data while its working directory has a file named ``crash``."""
+    """Build a server whose version N panics at the key ``panics-in-N``. It crashes when it loads
+    its data while its working directory has a file named ``crash``."""
     shutil.copytree(HASHICORP, folder)
     failures = {
         '"maps"\n': '"maps"\n"os"\n',
-        "*store { return": '*store {\nif _, err := os.Stat("crash"); err == nil { os.Exit(9) }\nreturn',
-        "\ts.set(command": 'if command.Key == "/kv/panics-in-"+os.Getenv("QUORUMSHIFT_IMAGE_VERSION")'
-        ' { panic("a bad command") }\ns.set(command',
+        "*store { return": '*store {\nif _, err := os.Stat("crash"); err == nil { os.Exit(9) }\n'
+        "return",
+        "\ts.set(command": 'version := os.Getenv("QUORUMSHIFT_IMAGE_VERSION")\n'
+        'if command.Key == "/kv/panics-in-"+version { panic("a bad command") }\ns.set(command',
     }
     _edit(folder / "store.go", failures)
     run_go("build", "-buildvcs=false", "-o", "node", folder=folder)
