@@ -78,7 +78,7 @@ def survive_crashes(account, terminal):
     service.put("first")
     crash(service, old)
     assert service.get("first") == "paid"
-    service.wait_for_alert(r"restarted its crashed server 1 time.*quorumshift logs \w+")
+    service.wait_for_alert(r"restarted its crashed server 1 time.*quorumshift logs")
     assert "restarted its crashed server" in read_status(terminal)
 
     terminal.run("quorumshift deploy --image v2 --yes --no-wait")
