@@ -116,7 +116,7 @@ def find_workflows(file: Path) -> list[Path]:
     return [one.file for one in read_workflows(root)[0] if find_steps(one, target)]
 
 
-def describe_target(file: Path, configuration: Configuration) -> Target:
+def describe_target(file: Path, configuration: Configuration, machine: str) -> Target:
     """Return what the workflow for this configuration file has to match."""
     folder, build = file.parent.resolve(), configuration.build
     root = find_root(folder)
@@ -128,7 +128,7 @@ def describe_target(file: Path, configuration: Configuration) -> Target:
     return Target(
         config=_from_root(folder / file.name, root),
         action_folder=local_action.name_folder(configuration.service.name),
-        machine_name=configuration.names.deploy,
+        machine=machine,
         branch=build.branch,
         environment=configuration.github.environment,
         context=build.context if build.repository else "",

@@ -27,7 +27,8 @@ class Target:
     config: str
     action_folder: str = ""
     """Where the service's copy of the action goes, unless the workflow names another folder."""
-    machine_name: str = ""
+    machine: str = ""
+    """The state machine's ARN."""
     branch: str = ""
     environment: str = ""
     context: str = ""
@@ -66,16 +67,23 @@ def find_steps(workflow: Workflow, target: Target) -> list[Keys]:
         step
         for step in steps
         if not configs[step]
-        if get_machine(step).endswith(f":{target.machine_name}")
+        if (get_machine(step) or None) == target.machine
         or (find_action_folder(workflow, step) or None) == target.action_folder
         or any(step[:2] == one[:2] and get_machine(step) == get_machine(one) for one in own)
     ]
 
 
 def find_action_folder(workflow: Workflow, step: Keys) -> str:
-    """Return the repository's folder that the step runs, or an empty string for a remote action."""
+    """Return the repository's folder that the step runs, or an empty string if the action comes
+    from another repository, which the job may have checked out."""
     uses = workflow.get_text(*step, "uses")
-    return _to_repository_path(workflow, step, uses[2:]) if uses[:2] in ("./", "$/") else ""
+    others = (
+        workflow.get_text(*checkout, "with", "path")
+        for checkout in _list_checkouts(workflow, step, is_own=False)
+    )
+    if uses[:2] not in ("./", "$/") or any(map(PurePosixPath(uses).is_relative_to, others)):
+        return ""
+    return _to_repository_path(workflow, step, uses[2:])
 
 
 def runs_on_push(workflow: Workflow) -> bool:
@@ -99,13 +107,17 @@ def _list_earlier(workflow: Workflow, step: Keys) -> list[Keys]:
     return steps[: steps.index(step)]
 
 
-def _find_checkout(workflow: Workflow, step: Keys) -> Keys | None:
-    """Return the first step before this one that checks out the workflow's own repository."""
+def _list_checkouts(workflow: Workflow, step: Keys, *, is_own: bool) -> Iterator[Keys]:
+    """Yield the earlier steps that check out the workflow's own repository, or else another."""
     for earlier in _list_earlier(workflow, step):
-        repository = workflow.get_text(*earlier, "with", "repository") or "github.repository"
-        if "checkout" in workflow.get_text(*earlier, "uses") and "github.repository" in repository:
-            return earlier
-    return None
+        name = workflow.get_text(*earlier, "with", "repository")
+        is_checkout = "checkout" in workflow.get_text(*earlier, "uses")
+        if is_checkout and is_own == (not name or "github.repository" in name):
+            yield earlier
+
+
+def _find_checkout(workflow: Workflow, step: Keys) -> Keys | None:
+    return next(_list_checkouts(workflow, step, is_own=True), None)
 
 
 def _to_repository_path(workflow: Workflow, step: Keys, path: str) -> str:
@@ -122,7 +134,7 @@ def _set(keys: Keys, value: str, reason: str, *, is_safe: bool = False) -> Findi
 
 def review_inputs(workflow: Workflow, step: Keys, inputs: Mapping[str, str]) -> Iterator[Finding]:
     """Compare the step with the stacks' state machine, role and region. A value that is already
-    there stays, because the same file may also be installed in another account or region."""
+    there stays, because the team may have its own role."""
     for name, expected in inputs.items():
         keys: Keys = (*step, "with", name)
         if name == "role-to-assume":  # an earlier step may sign in instead
@@ -147,7 +159,7 @@ def review_action(
     folder = find_action_folder(workflow, step)
     if "<" in uses or (folder == "." and not has_root_action):
         reason, folder = f"GitHub can't find {uses}", target.action_folder
-    elif uses.startswith("./"):
+    elif folder and uses.startswith("./"):
         reason = "the checkout is in another folder"
     else:
         return
@@ -155,9 +167,12 @@ def review_action(
         reason = "GitHub reads a local action from the job's checkout"
         yield Finding(step, reason, "add `- uses: actions/checkout@v7` before this step")
         return
-    path = PurePosixPath(workflow.get_text(*checkout, "with", "path"), folder)
-    if path != PurePosixPath(uses):
-        yield _set(keys, f"./{path}", reason, is_safe=True)
+    workspace = PurePosixPath(workflow.get_text(*checkout, "with", "path"))
+    if workspace / folder != PurePosixPath(uses):
+        yield _set(keys, f"./{workspace / folder}", reason, is_safe=True)
+    keys = (*step, "with", "config")
+    if workspace.name and workflow.get_text(*keys) == target.config:
+        yield _set(keys, str(workspace / target.config), reason, is_safe=True)
     sparse = (*checkout, "with", "sparse-checkout")
     if included := [line.strip().strip("/*") for line in workflow.get_text(*sparse).splitlines()]:
         # A sparse checkout always has the files in the root.
@@ -191,10 +206,8 @@ def review_sign_in(workflow: Workflow, step: Keys, target: Target) -> Iterator[F
 def review_branch(workflow: Workflow, branch: str) -> Iterator[Finding]:
     """Check that a push to the branch starts the workflow."""
     filters = {keys[-1] for keys in workflow.list_keys(*_PUSH)}
-    has_only_tags = filters & {"tags", "tags-ignore"} and not filters & {
-        "branches",
-        "branches-ignore",
-    }
+    has_branches = filters & {"branches", "branches-ignore"}
+    has_only_tags = filters & {"tags", "tags-ignore"} and not has_branches
     if not has_only_tags and _passes(workflow, "branches", branch):
         return
     keys = (*_PUSH, "branches")

@@ -176,11 +176,35 @@ def test_the_trigger_of_a_workflow_with_other_jobs_is_not_edited():
     assert "git push" not in output
 
 
-def test_a_checkout_in_a_subfolder_moves_the_actions_path():
+def test_a_checkout_in_a_subfolder_moves_the_paths():
     edit("persist-credentials: false", "path: code")
-    edit(f"config: {FILE}", f"config: code/{FILE}")
     assert PUSH in install()
     assert read_step()["uses"] == f"./code/{ACTION}"
+    assert read_step()["with"]["config"] == f"code/{FILE}"
+    assert "Updated" not in install()
+
+
+def test_an_action_from_a_checkout_of_another_repository_is_kept():
+    other = "- {uses: actions/checkout@v7, with: {repository: tools/quorumshift, path: tool}}"
+    edit("persist-credentials: false", f"path: code\n      {other}")
+    edit(f"uses: ./{ACTION}", "uses: ./tool")
+    edit(f"config: {FILE}", f"config: code/{FILE}")
+    assert PUSH in install()
+    assert read_step()["uses"] == "./tool"
+
+
+def test_a_job_that_deploys_the_same_file_to_another_region_is_left_alone():
+    step = f"{{with: {{config: {FILE}, state-machine: 'arn:other', region: us-east-1}}}}"
+    edit("jobs:", f"jobs:\n  other: {{steps: [{step}]}}")
+    assert PUSH in install()
+    assert step in WORKFLOW.read_text()
+
+
+def test_a_task_definition_file_needs_a_role_that_can_register_it():
+    FILE.with_name("task-definition.json").touch()
+    output = install()
+    assert ("`register = true`" in output, "git push" in output) == (True, False)
+    assert "to do" not in install({"github.register": True})
 
 
 def test_a_workflow_that_cannot_be_written_is_not_pushed():

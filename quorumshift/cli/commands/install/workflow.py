@@ -14,7 +14,7 @@ from quorumshift.adopt.workflow_file import Keys, Workflow
 from quorumshift.cli.commands.install.installer import Installer
 from quorumshift.cli.service import Service
 from quorumshift.config import Configuration
-from quorumshift.config.folders import find_root
+from quorumshift.config.folders import find_root, find_task_definition
 
 
 def connect_workflow(service: Service) -> str:
@@ -42,7 +42,7 @@ class WorkflowUpdate:
         self._input_lines = ", ".join(f"`{name}: {value}`" for name, value in inputs.items())
         self._has_role = "role-to-assume" in inputs
         self._root = find_root(file.parent.resolve())
-        self._target = describe_target(file, configuration)
+        self._target = describe_target(file, configuration, inputs["state-machine"])
         self._changes: list[str] = []
         self._to_dos: list[str] = []
 
@@ -76,9 +76,15 @@ class WorkflowUpdate:
         return "\n".join(lines)
 
     def _update(self, workflow: Workflow) -> None:
-        steps = review.find_steps(workflow, self._target)
-        machines = (workflow.get_text(*step, "with", "state-machine") for step in steps)
-        if all(one.startswith("arn:") and one != self._inputs["state-machine"] for one in machines):
+        # The same file may also be installed in another account or region.
+        steps = [
+            step
+            for step in review.find_steps(workflow, self._target)
+            if (machine := workflow.get_text(*step, "with", "state-machine"))
+            == self._target.machine
+            or not machine.startswith("arn:")
+        ]
+        if not steps:
             self._to_dos.append(
                 f"{workflow.file} names other stacks, and wasn't changed. To deploy these stacks, "
                 f"it needs {self._input_lines}"
@@ -99,8 +105,22 @@ class WorkflowUpdate:
             for one in findings
             if self._has_role
         )
+        self._check_files(edited, steps)
+
+    def _check_files(self, workflow: Workflow, steps: list[Keys]) -> None:
+        """Refresh the copies of the action, and check the other files that the job reads."""
+        task_definition = find_task_definition(self._file)
+        is_deployed = any(
+            workflow.get_text(*step, "with", "from-event") == "true" for step in steps
+        )
+        may_register = self._configuration.github.register or not self._has_role
+        if is_deployed and task_definition.exists() and not may_register:
+            self._to_dos.append(
+                f"the job's role can't deploy {task_definition}, so delete that file, or set "
+                "`register = true` under [github] and run `quorumshift install` again"
+            )
         files = [workflow.file.resolve(), *(self._root / name for name in self._target.files)]
-        for name in filter(None, {review.find_action_folder(edited, step) for step in steps}):
+        for name in filter(None, {review.find_action_folder(workflow, step) for step in steps}):
             if local_action.is_copy(folder := self._root / name):
                 self._refresh_action(folder)
                 files += (folder / local_action.METADATA, folder / local_action.MODULES)
