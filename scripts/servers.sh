@@ -253,6 +253,12 @@ for requested in "$@"; do
     buildah) command -v buildah >/dev/null || apt_install buildah ;;
     git-lfs) from_debian git-lfs bookworm ;;
     docker-registry) from_debian docker-registry bookworm ;; # apt install would start it on all interfaces
+    iam-simulate) # licensed under the AGPL, so only the tests may use it
+        command -v npm >/dev/null || apt_install npm
+        [ -d "$servers_dir/iam-simulate-0.1.173" ] || npm install --prefix "$servers_dir/iam-simulate-0.1.173" \
+            --ignore-scripts --no-audit --no-fund --no-update-notifier --loglevel error \
+            @cloud-copilot/{iam-simulate@0.1.173,iam-data@0.21.202609261,iam-policy@0.1.109,iam-utils@0.1.82}
+        ;;
     aws-cdk) from_npm aws-cdk 2.1152.0 cdk ;;
     opentofu) sh scripts/tofu.sh ;;
     ecs-deploy) from_pypi ecs-deploy 1.17.0 '' ecs ;;

@@ -44,7 +44,7 @@ PARTS = {
     "hazelcast": ("hazelcast",),
     "keycloak": ("keycloak",),
     "rust": ("rust",),
-    "go": ("go",),
+    "go": ("go", "iam-simulate"),
 }
 """What ``scripts/servers.sh`` installs for each part. A part that lists ``CURRENT_ETCD`` has it on
 its PATH. PostgreSQL and the etcd of the other parts come with ``.venv``."""

@@ -180,6 +180,8 @@ class Gate:
             identify_operation(environ, body, signed.signing_name),
             self._calls.caller(signed.key),
         )
+        for listener in self._calls.listeners:
+            listener(signed.key, iam_action(signed.service, name), environ, body)
         status, headers, answer = self._answer(environ, body, signed.service, name, caller)
         lower = {key.lower(): value for key, value in headers}
         self._calls.add(signed.service, name, caller, parse_error_code(status, lower, answer))

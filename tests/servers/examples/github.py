@@ -92,9 +92,10 @@ class GitHub:
         }
         environment = job.get("environment", "")
         token = make_github_token(REPOSITORY, f"refs/heads/{branch}", environment=environment)
-        world.client("sts").assume_role_with_web_identity(
+        credentials = world.client("sts").assume_role_with_web_identity(
             RoleArn=inputs["role-to-assume"], RoleSessionName="job", WebIdentityToken=token
-        )
+        )["Credentials"]
+        variables["AWS_ACCESS_KEY_ID"] = credentials["AccessKeyId"]
         runner = Runner(workspace, world, run_id=run_id, every_seconds=5, variables=variables)
         runner.action = workspace / step["uses"]
         runner.start(inputs["state-machine"], **inputs).wait(1200)

@@ -81,6 +81,8 @@ def roll_back_with_the_oldest_action(job, folder):
 
 
 def main(folder):
+    from tests.iam.recording import check_permissions
+    from tests.servers.examples import new_account
     from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
     from tests.service_lifecycle.service import SETTINGS
 
@@ -100,10 +102,14 @@ def main(folder):
     assert " OK, 0 SKIP, 0 FAIL" in terminal.run(f"bash -e {folder / 'check.sh'}")
     assert "outcome Deployed" in terminal.run(rehearse)
 
-    with EmptyAccount(terminal, command=(str(terminal.project / "node"),)) as account:
+    with (
+        EmptyAccount(terminal, command=(str(terminal.project / "node"),)) as account,
+        check_permissions(account.aws) as recording,
+    ):
         output = terminal.run(f"{install} --yes")
         assert "3 of 3 voters are locked" in output
         assert push.splitlines()[-1] in output
+        throttled = new_account.throttle_first_calls(account)
         terminal.run(push)
         assert github.run_push(account.world).outputs["ending"] == "deployed"
         assert list_voters(account) == [2] * 3
@@ -121,6 +127,10 @@ def main(folder):
 
         roll_back_with_the_oldest_action(job, folder)
         assert list_voters(account) == [1] * 3
+
+        new_account.abandon_a_deployment(account, terminal, throttled)
+        new_account.recover_a_total_loss(account, terminal)
+        new_account.check_that_wrong_policies_fail(recording)
 
 
 if __name__ == "__main__":

@@ -61,9 +61,13 @@ class Call:
 
 
 class CallLog:
-    """A thread-safe log of API calls, which also tracks the owner of each access key."""
+    """A thread-safe log of API calls, which also tracks the owner of each access key.
+
+    ``listeners`` get each request's access key ID, IAM action, WSGI environment and body.
+    """
 
     def __init__(self) -> None:
+        self.listeners: list[Callable[[str, str, Mapping[str, Any], bytes], None]] = []
         self._calls: list[Call] = []
         self._callers: dict[str, str] = {}
         self._roles: dict[str, str] = {}
