@@ -60,6 +60,7 @@ def count_installed_snapshots(bench, address):
     return bench.read_log(address).count("Installed a snapshot")
 
 
+@pytest.mark.seam("raft-package")
 @pytest.mark.timeout(900)
 def test_the_example_passes_clippy_and_rustfmt():
     """``run_cargo`` raises if the command fails."""
@@ -67,9 +68,10 @@ def test_the_example_passes_clippy_and_rustfmt():
     run_cargo("fmt", "--all", "--check")
 
 
+@pytest.mark.seam("raft-package")
 @pytest.mark.timeout(900)
 def test_the_crates_unit_tests_pass():
-    run_cargo("test", "--locked", "--package", "quorumshift", "--test", "unit")
+    run_cargo("test", "--locked", "--workspace", "--test", "unit")
 
 
 @pytest.mark.parametrize(
@@ -259,6 +261,19 @@ def test_a_node_that_restarted_alone_keeps_its_data_when_the_old_majority_return
         refusal = post(survivor, PEER_PORT, "/join", invitation, REQUEST_TIMEOUT)
         assert "a later restart" in refusal.message
         assert b"after the restart" in bench.download_snapshot(survivor)[0]
+
+
+@on_openraft
+def test_a_node_that_waits_after_a_crash_is_not_restarted_alone_beside_a_quorum(bench):
+    """The frozen learner delays the node's decision to resume, because it waits for every peer."""
+    node, _ = list_followers(bench)
+    member = bench.status(node)["id"]
+    bench.add_learner(bench.spare(0))
+    until(bench, "the new list", lambda: len(bench.status(node)["members"]) == 4)
+    bench.freeze(bench.spare(0))
+    bench.crash_server(node)
+    until(bench, "its data", lambda: "members" in bench.status(node))
+    assert bench.restart_alone(node, member).status == 409
 
 
 @on_openraft

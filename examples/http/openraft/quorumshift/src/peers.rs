@@ -191,7 +191,7 @@ async fn join<M: StateMachine>(
         if ours.supersedes(&theirs) {
             return Err(refuse("this node has data from a later restart of the same cluster"));
         }
-        if has_quorum(node.settings, &member).await {
+        if !theirs.supersedes(&ours) && has_quorum(node.settings, &member).await {
             return Err(refuse("this node is a member of another working cluster"));
         }
         eprintln!("Discarding the data of member {}, to join {}", member.id, theirs.cluster);
@@ -201,11 +201,13 @@ async fn join<M: StateMachine>(
     .await
 }
 
-/// Whether the member's cluster has a leader, or has enough voters left to elect one.
+/// Whether the member's cluster has a leader, or has enough voters left to elect one. That can be
+/// so while the member itself is still waiting after a crash.
 pub async fn has_quorum<M: StateMachine>(settings: &Settings, member: &Member<M>) -> bool {
     let metrics = member.metrics();
     let voters = list_voters(&metrics);
-    member.is_active(&metrics)
+    member.has_joined(&metrics)
+        && member.standing() != Standing::Replaced
         && (member.find_live_leader(&metrics).is_some()
             || is_majority_active(settings, member, &metrics, &voters, FAILURE_TIMEOUT).await)
 }
