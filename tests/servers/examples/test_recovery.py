@@ -74,20 +74,18 @@ def test_second_survivor_with_a_longer_log_rejoins_without_disturbing_the_first(
     bench.found()
     first, second, *lost = bench.voters
     assert bench.write("shared", "1", second)
-    bench.compute_checksums(bench.leader(), bench.voters)
-    for address in (second, *lost):
-        bench.freeze(address)
-    until(bench, "the restart", lambda: bench.restart_alone(first).status == 202)
-
-    # The others carry on for a while, and keep trying to reach the first survivor.
-    for address in (second, *lost):
-        bench.thaw(address)
-    others = {bench.status(address)["id"] for address in (second, *lost)}
-    until(bench, "their leader", lambda: bench.status(second)["leader"] in others)
-    for number in range(50):
+    bench.make_leader(second)
+    bench.compute_checksums(second, bench.voters)
+    bench.freeze(first)
+    for number in range(200):
         assert bench.write("only-on-second", str(number), second)
+    bench.freeze(second)
     for address in lost:
         bench.crash(address)
+    bench.thaw(first)
+    until(bench, "the restart", lambda: bench.restart_alone(first).status == 202)
+
+    bench.thaw(second)
     wait_for_no_leader(bench, second)
     restarted, old = bench.status(first), bench.status(second)
     assert old["lastIndex"] > restarted["lastIndex"]
