@@ -4,7 +4,7 @@
 # Each version goes into NAME-VERSION under $QUORUMSHIFT_TEST_SERVERS (by default, .tools/servers),
 # and bin/ in that directory links to the newest version.
 # Requires Debian, and either micromamba or conda. Root is required only for the programs that apt
-# installs system-wide: ZooKeeper, buildah, Maven, npm and Chromium.
+# installs system-wide: ZooKeeper, buildah, iproute2, Maven, npm and Chromium.
 set -euo pipefail
 exec >&2
 cd "$(dirname "$0")/.."
@@ -250,6 +250,7 @@ for requested in "$@"; do
         ensure_go
         CGO_ENABLED=0 go -C examples/http/hashicorp build -buildvcs=false -o /dev/null
         ;;
+    iproute2) command -v ip >/dev/null || apt_install iproute2 ;;
     buildah) command -v buildah >/dev/null || apt_install buildah ;;
     git-lfs) from_debian git-lfs bookworm ;;
     docker-registry) from_debian docker-registry bookworm ;; # apt install would start it on all interfaces

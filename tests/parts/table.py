@@ -43,8 +43,8 @@ PARTS = {
     "mongodb": ("mongodb",),
     "hazelcast": ("hazelcast",),
     "keycloak": ("keycloak",),
-    "rust": ("rust",),
-    "go": ("go", "iam-simulate"),
+    "rust": ("rust", "go", "iproute2"),  # Porcupine is written in Go
+    "go": ("go", "iam-simulate", "iproute2"),
 }
 """What ``scripts/servers.sh`` installs for each part. A part that lists ``CURRENT_ETCD`` has it on
 its PATH. PostgreSQL and the etcd of the other parts come with ``.venv``."""
@@ -152,6 +152,8 @@ OTHERS = (
     Row("mongodb", _rehearsals_of("mongodb"), 2, by_test),
     Row("hazelcast", _rehearsals_of("hazelcast"), 1, by_test),
     Row("keycloak", _rehearsals_of("keycloak"), 2, by_test),
+    Row("rust", r"^tests/servers/packages/.*[\[-]rust[]-]", 1),
+    Row("go", r"^tests/servers/packages/", 1),
     Row("rust", r"^tests/servers/examples/.*openraft", 1),
     Row("go", r"^tests/servers/examples/", 0.65),
     Row("snaketron", r"^tests/rehearsal/snaketron/test_snaketron_rehearsal", 2, by_test),

@@ -72,7 +72,7 @@ def test_the_quick_suite_has_one_end_to_end_deployment(cases):
     assert [row_of(case).part for case in heavy] == ["blue-green"]
 
 
-def test_extended_suite_needs_only_six_servers_and_two_tools(cases):
+def test_extended_suite_needs_only_six_servers_two_compilers_and_four_tools(cases):
     needed = {name for case in cases if case.suite == EXTENDED for name in PARTS[row_of(case).part]}
     servers = {"etcd-3.7", "zookeeper", "nats", "consul", "nomad", "vault"}
-    assert needed == servers | {"chromium", "aws-cdk"}
+    assert needed == servers | {"go", "rust", "chromium", "aws-cdk", "iam-simulate", "iproute2"}
