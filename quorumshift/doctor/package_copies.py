@@ -9,6 +9,7 @@ from pathlib import Path
 from quorumshift import bundle, registry
 from quorumshift.config.configuration import Configuration
 from quorumshift.config.folders import find_build_root
+from quorumshift.domain.cluster.server_state import Package
 from quorumshift.domain.cluster.warnings import ClusterWarning
 from quorumshift.domain.text import and_list, quote_argument
 from quorumshift.domain.version_numbers import parse_version
@@ -125,20 +126,24 @@ def read_sources(copy: Copy) -> dict[str, bytes]:
 
 
 def describe_outdated(
-    copies: Iterable[Copy], nodes: Mapping[str, tuple[str, str]]
+    copies: Iterable[Copy], nodes: Mapping[str, Package | None]
 ) -> ClusterWarning | None:
-    """Warn if this quorumshift ships a newer package. ``nodes`` has the language and the version
-    that each node reports. A node with 0.12.0's package reports neither."""
+    """Warn if this quorumshift ships a newer package. ``nodes`` has the package that each node
+    reports. A node with 0.12.0's package reports none."""
     for copy in copies:
         if _is_outdated(copy.language, copy.version):
             folder = quote_argument(os.path.relpath(copy.folder))
             fix = f"run `quorumshift raft vendor {folder}`, commit the result, and deploy it"
             return _warn(f"in {folder}", copy.language, fix)
-    outdated = sorted(node for node, package in nodes.items() if _is_outdated(*package))
+    outdated = {
+        node: package.language
+        for node, package in nodes.items()
+        if package and _is_outdated(package.language, package.version)
+    }
     if not outdated:
         return None
     fix = "deploy a commit in which `quorumshift raft vendor` has updated it"
-    return _warn(f"on {and_list(outdated)}", nodes[outdated[0]][0], fix)
+    return _warn(f"on {and_list(sorted(outdated))}", min(outdated.values()), fix)
 
 
 def _is_outdated(language: str, version: str) -> bool:

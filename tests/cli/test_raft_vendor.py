@@ -11,6 +11,7 @@ from quorumshift.adopt import vendoring
 from quorumshift.adopt.vendoring import RECORD, compute_checksum
 from quorumshift.cli.main import main
 from quorumshift.doctor.package_copies import describe_outdated, find_copies
+from quorumshift.domain.cluster.server_state import Package
 
 COPY = Path("quorumshift")
 GO_0_12 = {"run.go": "package quorumshift\n", "old.go": "// old\n"}
@@ -160,11 +161,12 @@ def test_warning_names_the_command_until_the_copy_and_the_nodes_are_updated(vend
     warning = describe_outdated(find_copies(Path.cwd()), {})
     assert "`quorumshift raft vendor server/quorumshift`" in warning.fix
     vendor("server/quorumshift")
-    nodes = {"10.0.0.1": ("go", "0.13.0")}
+    nodes = {"10.0.0.1": Package("go", "0.13.0"), "10.0.0.3": None}
     assert describe_outdated(find_copies(Path.cwd()), nodes) is None
 
     ship(GO_0_14)
     vendor()
-    warning = describe_outdated(find_copies(Path.cwd()), nodes | {"10.0.0.2": ("go", "0.15.0")})
+    nodes["10.0.0.2"] = Package("go", "0.15.0")
+    warning = describe_outdated(find_copies(Path.cwd()), nodes)
     assert warning.cause == "The Raft package on 10.0.0.1 is older than 0.14.0"
     assert "`quorumshift raft vendor`" in warning.fix

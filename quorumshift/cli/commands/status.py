@@ -45,7 +45,8 @@ def _warn_of_outdated_package(status: Status, service: Service) -> Status:
     from quorumshift.doctor.package_copies import describe_outdated, find_built_copies
 
     copies = find_built_copies(service.options.config, service.written) if service.written else ()
-    if (warning := describe_outdated(copies, {})) is None:
+    nodes = {row.address: row.package for row in status.health.nodes or ()}
+    if (warning := describe_outdated(copies, nodes)) is None:
         return status
     health = replace(status.health, warnings=(*status.health.warnings, warning))
     return replace(status, health=health)

@@ -7,10 +7,12 @@ name* never passes to another node between two commands.
 
 import re
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
+from quorumshift.domain.cluster.server_state import Package
 from quorumshift.domain.handover.steps import Step, StepKind
+from quorumshift.domain.serialization import OPTIONAL
 
 _LETTERS = {Colour.BLUE: "b", Colour.GREEN: "g", Colour.NONE: "x"}
 
@@ -163,6 +165,8 @@ class NodeRow:
     """With rolling deployments: the rule that blocks its replacement, if one is due."""
     readiness: str = ""
     """For a declared server: ``ready`` or ``not ready``. The text shows it instead of the role."""
+    package: Package | None = field(default=None, metadata=OPTIONAL)
+    """Only if its server reports one: the quorumshift package that it's built with."""
 
 
 def get_stable_names(rows: Sequence[NodeRow]) -> dict[str, str]:

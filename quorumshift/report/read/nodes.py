@@ -47,6 +47,7 @@ def build_node_rows(
             ours=has_our_lock(node, observation.at),
             why_unlocked=reasons.get(address, ""),
             readiness=describe_readiness(node) if observation.declared else "",
+            package=node.server.package,
         )
         for address, node in ordered.items()
     )
