@@ -3,13 +3,14 @@
 import contextlib
 import hashlib
 import http.client
+import json
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.servers.bench import retry_while_transient, until, write_in_background
-from tests.servers.examples.cluster import KV_PORT, ExampleBench
+from tests.servers.examples.cluster import BOOTSTRAP_PORT, KV_PORT, ExampleBench
 from tests.servers.examples.programs import GO_SERVICES, build_go_service
 from tests.servers.handover import HandoverDriver
 from tests.servers.member_ids import list_followers
@@ -172,3 +173,29 @@ def test_panic_in_a_snapshot_or_a_checksum_stops_no_node(start: Start, method: s
     assert (refusal.status, f"planted in {method}" in refusal.message) == (503, True)
     assert count(bench, leader) == 0
     assert bench.status(leader)["checksum"] is None
+
+
+def test_supervisor_answers_for_a_program_that_dies_before_it_calls_run(
+    start: Start, tmp_path: Path
+) -> None:
+    bench = start()
+    node = bench.voters[0]
+    task = bench.describe(node)["node"]
+
+    def retire(task: str) -> int:
+        with bench.connect(node, BOOTSTRAP_PORT) as connection:
+            connection.request("POST", "/retire", json.dumps({"node": task}))
+            return connection.getresponse().status
+
+    (tmp_path / "fail-before-run").touch()
+    bench.crash_server(node)
+    until(bench, "its crash loop", lambda: bench.describe(node).get("stuck"))
+    assert bench.request(node, "GET", "/health")[0] == 200
+    assert bench.request(node, "POST", "/member")[0] == 503
+    assert bench.status(node)["stuck"] == "crashLoop"
+    assert bench.describe(node)["data"]
+    assert (retire("another-task"), retire(task)) == (409, 202)
+
+    (tmp_path / "fail-before-run").unlink()
+    until(bench, "its server", lambda: "waiting to be admitted" in bench.status(node)["error"])
+    assert not bench.describe(node)["data"]

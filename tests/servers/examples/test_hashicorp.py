@@ -1,6 +1,7 @@
 """Tests what only applies to the Go example."""
 
 import contextlib
+import os
 import subprocess
 from pathlib import Path
 
@@ -11,12 +12,25 @@ from tests.servers.examples.programs import HASHICORP, build_hashicorp, run_go
 
 pytestmark = pytest.mark.slow
 on_hashicorp = pytest.mark.parametrize("bench", ["hashicorp"], indirect=True)
+STATICCHECK = "honnef.co/go/tools/cmd/staticcheck@v0.8.2"
 
 
+@pytest.mark.seam("raft-package")
 def test_the_example_passes_go_vet_and_gofmt() -> None:
     """``run_go`` raises if the command fails."""
     run_go("vet", "./...")
     assert subprocess.check_output(["gofmt", "-l", HASHICORP], text=True) == ""
+
+
+@pytest.mark.timeout(900)
+def test_the_example_passes_staticcheck() -> None:
+    run_go("run", STATICCHECK, "./...")
+
+
+@pytest.mark.timeout(900)
+def test_the_packages_unit_tests_pass_under_the_race_detector() -> None:
+    environment = {**os.environ, "CGO_ENABLED": "1"}
+    subprocess.run(["go", "test", "-race", "./..."], cwd=HASHICORP, env=environment, check=True)
 
 
 @pytest.mark.parametrize(
