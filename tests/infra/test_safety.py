@@ -125,7 +125,7 @@ def test_alarms_notify_the_topic_of_failed_executions_dead_letters_and_guard_gap
     for alarm in template.of("AWS::CloudWatch::Alarm").values():
         (topic,) = alarm["AlarmActions"]
         assert template.target(topic) in template.of("AWS::SNS::Topic")
-        if list_alarm_metrics(alarm)[0]["Namespace"] == "AWS/ApplicationELB":
+        if list_alarm_metrics(alarm)[0]["Namespace"] in ("AWS/ApplicationELB", "AWS/ECS"):
             continue
         if alarm["AlarmName"] == "sample-unguarded":  # no data: the periodic reconciler is down
             assert alarm["TreatMissingData"] == "missing"

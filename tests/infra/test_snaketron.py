@@ -96,7 +96,7 @@ def test_permissions_use_the_configured_names(snaketron: Template) -> None:
         index_functions_by_name(snaketron)[NAMES.function("PollDeployment")]["Role"]
     )
     assert snaketron.granted(poll)["cloudwatch:DescribeAlarms"] == ["*"], "for composite alarms"
-    assert len(alarms) == 12  # six for the target groups, and six that notify the topic
+    assert len(alarms) == 13  # six for the target groups, and seven that notify the topic
     assert all(alarm.startswith("snaketron-prod-") for alarm in alarms)
 
 

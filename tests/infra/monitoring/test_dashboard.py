@@ -47,7 +47,7 @@ def test_commands_in_the_dashboard_and_alarm_descriptions_are_valid(template: Te
         first["properties"]["markdown"],
         *(template.text(each["AlarmDescription"]) for each in alarms),
     ]
-    assert len(texts) == 1 + 6 + 6  # the dashboard, the target groups' alarms, and the other alarms
+    assert len(texts) == 1 + 6 + 7  # the dashboard, the target groups' alarms, and the other alarms
     for text in texts:
         commands = [" ".join(each.split()) for each in re.findall(r"`(quorumshift [^`]+)`", text)]
         assert commands, text
