@@ -27,6 +27,7 @@ def test_the_example_passes_staticcheck() -> None:
     run_go("run", STATICCHECK, "./...")
 
 
+@pytest.mark.seam("raft-package")
 @pytest.mark.timeout(900)
 def test_the_packages_unit_tests_pass_under_the_race_detector() -> None:
     environment = {**os.environ, "CGO_ENABLED": "1"}
