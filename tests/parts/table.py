@@ -17,7 +17,7 @@ PARTS = {
     "packages": ("chromium",),
     "etcd": (CURRENT_ETCD,),
     "blue-green": (CURRENT_ETCD, "chromium", "aws-cdk"),
-    "rolling": (CURRENT_ETCD, "aws-cdk"),
+    "rolling": (CURRENT_ETCD, "aws-cdk", "iam-simulate"),
     "etcd-clients": (
         "etcd-3.5",
         "etcd-3.6",

@@ -198,6 +198,7 @@ def restore_final_snapshot(service, terminal):
 
 
 def main(scenario, engine, folder):
+    from tests.iam.recording import check_permissions
     from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
     from tests.service_lifecycle.service import SETTINGS
 
@@ -211,7 +212,9 @@ def main(scenario, engine, folder):
     else:
         terminal.run("quorumshift init --server etcd")
         terminal.edit_configuration(SETTINGS | {"deployment.engine": engine})
-    with EmptyAccount(terminal) as service:
+    # test_from_a_repository.py checks blue/green's permissions.
+    check = check_permissions if engine == "rolling" else contextlib.nullcontext
+    with EmptyAccount(terminal) as service, check(service.aws):
         ecr = service.world.client("ecr")
         ecr.create_repository(repositoryName="orders", imageTagMutability="IMMUTABLE")
         service.push_image("v1")
