@@ -228,20 +228,31 @@ async def _reset_sources(connection: Client, saved: Json) -> str:
 
 
 async def _find_gap(connection: Client, saved: Json) -> str:
-    """Return what a stream, its replicas or its consumers lack, or an empty string."""
+    """Return what a stream, its replicas or its consumers lack, or an empty string. The stream's
+    replicas come first, because their progress is what a large stream's consumers wait for."""
     name = saved["config"]["name"]
     try:
         stream = await call(connection, f"STREAM.INFO.{name}")
+        if lag := _describe_lag(stream):
+            return lag
         consumers = await jetstream.list_consumers(connection, name)
     except (ApiError, errors.NoRespondersError) as error:
         return str(error)
     if (last := stream["state"]["last_seq"]) < compute_last_sequence(saved):
         return f"it ends at message {last} instead of {compute_last_sequence(saved)}"
     for consumer, floor in saved["consumers"].items():
-        if consumer not in consumers or consumers[consumer]["ack_floor"]["consumer_seq"] < floor:
-            return f"consumer {consumer} is missing or has lost its position"
-    for group in (stream, *consumers.values()):
-        for peer in group["cluster"].get("replicas") or ():
-            if not peer["current"]:
-                return f"a replica on {peer['name']} is {peer.get('lag', 0)} entries behind"
+        if consumer not in consumers:
+            return f"consumer {consumer} is missing"
+        if (found := consumers[consumer]["ack_floor"]["consumer_seq"]) < floor:
+            return f"consumer {consumer} has acknowledged {found} deliveries instead of {floor}"
+        if lag := _describe_lag(consumers[consumer]):
+            return lag
     return ""
+
+
+def _describe_lag(group: Json) -> str:
+    return ", ".join(
+        f"a replica on {peer['name']} is {peer.get('lag', 0)} entries behind"
+        for peer in group["cluster"].get("replicas") or ()
+        if not peer["current"]
+    )
