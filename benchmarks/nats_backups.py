@@ -53,6 +53,7 @@ def _run_once(megabytes: int) -> dict[str, str]:
                 s3.get_object(Bucket=BUCKET, Key=saved["Key"])["Body"].iter_chunks(1 << 20)
             )
         lose_everything(bench)
+        time.sleep(60)  # as the restore steps say
         began = time.monotonic()
         command = [
             Path(sys.executable).with_name("quorumshift"),
