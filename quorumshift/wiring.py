@@ -56,6 +56,7 @@ if TYPE_CHECKING:
         ExecutionSequence,
     )
     from quorumshift.ports.raft import (
+        CutOffs,
         Fencing,
         MemberRestart,
         RaftControl,
@@ -554,7 +555,6 @@ class Wiring:
         settings = self.settings
         return EcsStepTasks(
             self.client("ecs"),
-            self.client("logs"),
             settings.cluster,
             settings.service,
             settings.family,
@@ -602,7 +602,19 @@ class Wiring:
         from quorumshift.usecases.snapshots import SnapshotSaver
 
         source = self.server_kind.snapshots(self.settings, self.access)
-        return SnapshotSaver(self.observer, source, self._saved, self.policy)
+        return SnapshotSaver(self.observer, source, self._saved, self.policy, self._cut_offs)
+
+    @property
+    def _cut_offs(self) -> CutOffs | None:
+        from quorumshift.adapters.aws.snapshot_bucket import BucketFile
+        from quorumshift.domain.snapshots.occasions import CUT_OFFS_KEY
+
+        if not (
+            self.settings.snapshots and self.settings.raft_secure and self.server_kind.has_cut_offs
+        ):
+            return None
+        file = BucketFile(self.client("s3"), self.settings.snapshots, CUT_OFFS_KEY)
+        return self.server_kind.cut_offs(self.settings, self.access, file)
 
     @property
     def backup_log(self) -> BackupLog:
@@ -758,8 +770,9 @@ class Wiring:
         """Calls the tasks' recovery port, or is ``None`` if the service has none."""
         from quorumshift.adapters.control_port import RecoveryPort
 
-        port = self.settings.recovery_port
-        return RecoveryPort(port, self._control_access, self._find_used_revision) if port else None
+        if not (port := self.settings.recovery_port):
+            return None
+        return RecoveryPort(port, self._control_access, self._find_used_revision, self._cut_offs)
 
     @property
     def _control_access(self) -> Access | None:
@@ -807,6 +820,7 @@ class Wiring:
             else None,
             checks=self._restore_checks,
             saver=self.snapshots if self.settings.snapshots else None,
+            cut_offs=self._cut_offs,
         )
 
     @property

@@ -262,6 +262,8 @@ class Functions(Construct):
                 spec.name,
                 has_schedule=bool(configuration.raft.daily_snapshot_days),
                 tests_restores=configuration.tests_restores,
+                records_cut_offs=configuration.raft.secure
+                and registry.server_kind(configuration.raft.dialect).has_cut_offs,
             )
         functions = configuration.check_functions(pre_deploy=spec.name == RUN_PRE_DEPLOY)
         if functions and spec.name in (*self._engine.run_checks, RUN_PRE_DEPLOY):

@@ -21,6 +21,7 @@ from quorumshift.config import Configuration
 from quorumshift.config.settings import evidence_group
 from quorumshift.domain.deployment import poll
 from quorumshift.domain.deployment.poll import DIMENSION, NAMESPACE
+from quorumshift.domain.messages.commands import add_name_to_commands
 from quorumshift.domain.reconciler.gaps import GAPS_METRIC
 from quorumshift.domain.reconciler.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.names import KEEP, Names
@@ -155,12 +156,16 @@ class NotificationTopic(Construct):
 
 def explain_firing_alarm(configuration: Configuration) -> str:
     """Return the advice for a firing alarm, with commands that need no configuration file."""
-    options = f"--name {configuration.names.root} --region {Aws.REGION}"
-    return _add_environment(
-        f"Run `quorumshift status {options}` to see the service's state and any deployment, and "
-        f"`quorumshift logs {options}` to see the tasks' logs.",
-        configuration.environment.name,
+    advice = (
+        "Run `quorumshift status` to see the service's state and any deployment, and "
+        "`quorumshift logs` to see the tasks' logs."
     )
+    return _add_environment(_add_name(advice, configuration.names), configuration.environment.name)
+
+
+def _add_name(text: str, names: Names) -> str:
+    """Make each quoted command work without a configuration file, if it can."""
+    return add_name_to_commands(text, names.root, Aws.REGION)
 
 
 def _add_environment(description: str, environment: str) -> str:
@@ -281,7 +286,7 @@ class OperatingAlarms(Construct):
         cleanup_function: str = "the watchdog function",
     ) -> None:
         super().__init__(scope, "OperatingAlarms")
-        self._environment = environment
+        self._names, self._environment = names, environment
         self._topic = topic
         machines = (
             ("Deploy", names.deploy, _DEPLOY_ADVICE),
@@ -359,7 +364,9 @@ class OperatingAlarms(Construct):
             self,
             construct_id,
             alarm_name=name,
-            alarm_description=_add_environment(description, self._environment),
+            alarm_description=_add_environment(
+                _add_name(description, self._names), self._environment
+            ),
             metric=metric,
             threshold=0,
             evaluation_periods=1,
@@ -379,7 +386,7 @@ class Dashboard(Construct):
     ) -> None:
         super().__init__(scope, "Dashboard")
         self._names, self._arns = names, arns
-        header = self._format_header(has_hooks=traffic is not None)
+        header = _add_name(self._format_header(has_hooks=traffic is not None), names)
         executions = _build_graph("Deployment executions", self._build_execution_metrics())
         tolerance = _build_graph(
             "Failure tolerance (nodes)",

@@ -12,17 +12,14 @@ from .grants import Arns, allow
 
 
 def allow_step_tasks(arns: Arns) -> list[dict[str, Any]]:
-    """Allow starting and stopping the steps' tasks and reading their logs, but not the nodes'."""
+    """Allow starting and stopping the steps' tasks, but not the nodes'."""
     family = name_step_family(arns.names.family)
     definitions = arns.of("ecs", "task-definition", f"{family}:*")
     in_cluster = {"ArnEquals": {"ecs:cluster": arns.cluster()}}
     at_creation = {"StringEquals": {"ecs:CreateAction": ["RegisterTaskDefinition", "RunTask"]}}
     is_step = {"StringEquals": {f"aws:ResourceTag/{TAG}": family}}
-    # The task definition chooses the log group, so only the streams' prefix is known here.
-    streams = arns.of("logs", "log-group", f"*:log-stream:{family}/*", separator=":")
     return [
         allow("ecs:RunTask", definitions) | {"Condition": in_cluster},
         allow("ecs:TagResource", definitions, arns.tasks()) | {"Condition": at_creation},
         allow("ecs:StopTask", arns.tasks()) | {"Condition": is_step},
-        allow("logs:GetLogEvents", streams),
     ]

@@ -5,7 +5,12 @@ from typing import Any
 
 from aws_cdk import Aws
 
-from quorumshift.domain.snapshots.occasions import FINAL_FOLDER, RESTORED_FOLDER, SAFETY_FOLDER
+from quorumshift.domain.snapshots.occasions import (
+    CUT_OFFS_KEY,
+    FINAL_FOLDER,
+    RESTORED_FOLDER,
+    SAFETY_FOLDER,
+)
 from quorumshift.domain.snapshots.restore_test import TEST_RECORD_KEY
 from quorumshift.domain.snapshots.retention import DAILY
 from quorumshift.function_specs import AFTER_INSTALL
@@ -18,7 +23,13 @@ _UPLOAD = ("AbortMultipartUpload", "PutObject")
 
 
 def allow_snapshots(
-    arns: Arns, bucket: str, function: str, *, has_schedule: bool, tests_restores: bool
+    arns: Arns,
+    bucket: str,
+    function: str,
+    *,
+    has_schedule: bool,
+    tests_restores: bool,
+    records_cut_offs: bool,
 ) -> Iterator[dict[str, Any]]:
     """Yield the statements that a Lambda function needs to save or restore snapshots, if any."""
     resources: dict[str, str | list[str]]
@@ -40,6 +51,10 @@ def allow_snapshots(
         return
     # If somebody deletes the bucket, another account could make one with the same name.
     ours = {"StringEquals": {"aws:ResourceAccount": Aws.ACCOUNT_ID}}
+    if records_cut_offs:
+        resources["ListBucket"] = arns.bucket(bucket)  # or a missing object would be a denial
+        verb = "PutObject" if function == RECOVER else "GetObject"  # each already has the other
+        yield allow(f"s3:{verb}", arns.objects(bucket, CUT_OFFS_KEY)) | {"Condition": ours}
     for verb, resource in resources.items():
         listed = [resource] if isinstance(resource, str) else resource
         yield allow(f"s3:{verb}", *listed) | {"Condition": ours}

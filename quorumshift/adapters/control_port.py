@@ -12,6 +12,7 @@ from quorumshift.domain.serialization import to_json
 from quorumshift.domain.snapshots.memory import TIMEOUT_ADVICE
 from quorumshift.domain.snapshots.restore_test import Checksums, parse_checksums
 from quorumshift.domain.version_numbers import parse_version
+from quorumshift.ports.raft import CutOffs
 
 _TIMEOUT_SECONDS = 5.0
 _RESTART_SECONDS = 60.0
@@ -93,7 +94,9 @@ class RecoveryPort:
         port: int,
         access: Access | None = None,
         find_used_revision: Callable[[], int] = lambda: 0,
+        cut_offs: CutOffs | None = None,
     ) -> None:
+        self._cut_offs = cut_offs
         self._port = port
         self._access = access
         self._find_used_revision = find_used_revision
@@ -142,6 +145,8 @@ class RecoveryPort:
                 )
             except CallFailed as error:
                 raise Transient(f"{error_prefix}: {error}") from None
+        if self._cut_offs:
+            self._cut_offs.send(address)
         self._post_once(error_prefix, address, "/restore", Upload(size, pieces), seconds)
 
     def fetch_restored_checksums(self, address: str) -> Checksums:

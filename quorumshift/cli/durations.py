@@ -11,8 +11,9 @@ _SECONDS_PER_UNIT = {
     **dict.fromkeys(("m", "min", "mins", "minute", "minutes"), _MINUTE),
     **dict.fromkeys(("h", "hr", "hrs", "hour", "hours"), _HOUR),
     **dict.fromkeys(("d", "day", "days"), _DAY),
+    **dict.fromkeys(("w", "week", "weeks"), 7 * _DAY),
 }
-_NEXT_SMALLER = {_DAY: _HOUR, _HOUR: _MINUTE, _MINUTE: 1}
+_NEXT_SMALLER = {7 * _DAY: _DAY, _DAY: _HOUR, _HOUR: _MINUTE, _MINUTE: 1}
 _NUMBER_AND_UNIT = re.compile(r"(\d{1,9}(?:\.\d{1,9})?)\s*(?:([a-z]+)\s*|$)")
 
 

@@ -11,8 +11,6 @@ def main() -> int:
     install_signal_handler(exit_immediately)
     from quorumshift.cli.errors import install_traceback_escaping
     from quorumshift.cli.main import main as command
-    from quorumshift.cli.output import configure_output_encoding
 
-    configure_output_encoding()
     install_traceback_escaping()
     return command()

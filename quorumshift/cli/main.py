@@ -11,7 +11,7 @@ from importlib import import_module
 from typing import Any, NoReturn
 
 from quorumshift.cli.errors import ExitCode, report_exit
-from quorumshift.cli.output import print_result
+from quorumshift.cli.output import configure_output_encoding, print_result
 from quorumshift.domain.text import one_line
 from quorumshift.report.wrapping import wrap_for_terminal
 
@@ -192,6 +192,7 @@ def _ignore_case_of_choices(command: argparse.ArgumentParser) -> None:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run one command and return its exit code."""
+    configure_output_encoding()
     argv = sys.argv[1:] if arguments is None else list(arguments)
     command = argv[0] if argv else ""
     if command == "--version":

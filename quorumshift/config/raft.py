@@ -72,7 +72,8 @@ class Raft:
     port: int = key(UnsetInt(2379), effect=FIXED, in_task=True, **PORT)
     """The port on which each node reports its Raft status. NATS, ZooKeeper, Vault, Consul and Nomad
     default to their standard ports instead. It can be the same as ``service.port``, but then anyone
-    who can reach the load balancer can also reach the membership API."""
+    who can reach the load balancer can also reach the membership API, and your own server's
+    backups require a ``token`` in ``secret``."""
     peer_port: int = key(UnsetInt(PEER_PORT), effect=FIXED, in_task=True, **PORT)
     """The port that the nodes use to communicate with each other. As with ``port``, the default
     depends on ``dialect``."""

@@ -31,6 +31,7 @@ from quorumshift.doctor import (
     role_quota,
     roles,
     service,
+    snapshot_access,
     traffic,
     vpc,
     warnings,
@@ -52,7 +53,8 @@ from quorumshift.domain.releases import VERSION
 SUBJECTS = (
     *(account, quotas, keys, vpc, network, clients, service, deployment, roles, role_quota, images),
     build_quota,
-    *(notifications, raft, formation, launcher, raft_package, hostname, warnings, deletions),
+    *(notifications, raft, formation, snapshot_access, launcher, raft_package),
+    *(hostname, warnings, deletions),
 )
 GROUPS = (
     *("configuration", "account", "network", "service", "voters", "traffic", "deployment", "roles"),

@@ -22,5 +22,5 @@ def read_unformed(aws: Aws) -> Unformed | None:
 def check_formation(checks: Checklist, _: Expected, facts: Facts, __: PendingStacks) -> None:
     """Fail with the tasks' logs if they haven't formed a cluster."""
     if unformed := facts[read_unformed].value:
-        fix = "correct the error in these logs. If they show none, see the network checks above"
+        fix = "correct the error in the logs. If they show none, see the network checks above"
         checks.fail("cluster formed", unformed.cause, fix, log=unformed.log)

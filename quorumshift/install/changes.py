@@ -7,6 +7,7 @@ from enum import StrEnum
 from typing import Any
 
 from quorumshift.domain.serialization import OPTIONAL
+from quorumshift.domain.text import and_list
 from quorumshift.report.model.nodes import NodeRow
 from quorumshift.report.wrapping import wrap_with_prefix
 
@@ -89,6 +90,13 @@ def format_stack_changes(
             if matching:
                 lines += wrap_with_prefix(f"  {action:<8} ", ", ".join(descriptions), width)
     return "\n".join(lines)
+
+
+def summarize_whole_stacks(changes: Sequence[ResourceChange], verb: str) -> str:
+    """Name the stacks that are created or deleted with all their resources."""
+    stacks = list(dict.fromkeys(change.stack for change in changes))
+    noun = "stacks" if stacks[1:] else "stack"
+    return f"This {verb} the {noun} {and_list(stacks)}. To count the resources, add --verbose."
 
 
 @dataclass(frozen=True, slots=True)

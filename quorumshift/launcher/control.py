@@ -27,7 +27,7 @@ from quorumshift.launcher.listener import Listener
 from quorumshift.launcher.task import Task
 
 log = logging.getLogger(__name__)
-_MAX_BODY_BYTES = 65536
+_MAX_BODY_BYTES = 1 << 20
 _STALL_SECONDS = 120.0
 """How long an upload may make no progress. A lost host never resets its connections."""
 Handler = Callable[[Any], Awaitable[Mapping[str, object]]]

@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.unfinished_restore import Fence
     from quorumshift.domain.cluster.warnings import DatabaseUsage
     from quorumshift.domain.reconciler.bootstrap import BootstrapRecord, Statuses
+    from quorumshift.domain.recovery.quorum_recovery import KeptOut
     from quorumshift.domain.snapshots.restore_test import RestoreReply
     from quorumshift.domain.snapshots.retention import SavedSnapshot
 
@@ -251,6 +252,34 @@ class TestedSnapshots(SnapshotStore, Protocol):
 
     def record_test_restore(self, location: str) -> None:
         """Record that this snapshot has just passed. Raises ``SnapshotFailed`` or ``Transient``."""
+
+
+class RecordFile(Protocol):
+    """A small file beside the snapshots. Both methods raise ``SnapshotFailed`` or ``Transient``."""
+
+    def read(self) -> str:
+        """Return the text, which is empty if the file doesn't exist."""
+
+    def write(self, text: str) -> None:
+        """Replace the text."""
+
+
+class CutOffs(Protocol):
+    """Keeps a restore from giving back access that an administrator has taken away. No method
+    raises, because that must never prevent a snapshot or a restore."""
+
+    def record(self, leader: str) -> None:
+        """Record any change to the users and roles of the cluster that this node leads."""
+
+    def preview(self, leader: str) -> str:
+        """Return what a restore wouldn't give back, if anything. ``leader`` is empty if the cluster
+        is lost."""
+
+    def send(self, address: str) -> None:
+        """Give the record to the task that is about to restore a snapshot."""
+
+    def confirm(self, leader: str) -> KeptOut | None:
+        """Make sure that the restored cluster lacks that access, and return what to report."""
 
 
 class BootstrapStore(Protocol):

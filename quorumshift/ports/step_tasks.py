@@ -25,7 +25,3 @@ class StepTasks(Protocol):
     def stop(self, arn: str, reason: str) -> None:
         """Ask ECS to stop the task."""
         ...
-
-    def quote_log(self, task: StepTask) -> str:
-        """Say where the command's log is, and quote its last lines. Never raises."""
-        ...

@@ -26,7 +26,9 @@ if TYPE_CHECKING:
     from quorumshift.domain.upgrades import IrreversibleUpgrades
     from quorumshift.ports.raft import (
         CheckedRaft,
+        CutOffs,
         RaftControl,
+        RecordFile,
         RestoreTester,
         SnapshotSource,
         TaskChecks,
@@ -180,6 +182,13 @@ class ServerKind:
     def restore_tester(self, settings: Settings, access: Access) -> RestoreTester | None:
         """Return the client that has a node test a snapshot, if the server ``is_own_code``."""
         return None
+
+    has_cut_offs = False
+    """Whether ``raft.secure`` gives this server users that a restore would bring back."""
+
+    def cut_offs(self, settings: Settings, access: Access, file: RecordFile) -> CutOffs:
+        """Return what keeps deleted users out, if the server ``has_cut_offs``."""
+        raise NotImplementedError
 
     def try_client_secret(
         self, settings: Settings, access: Access, secret: Mapping[str, str], nodes: Sequence[str]

@@ -85,7 +85,7 @@ class CommandSteps:
         problem = describe_failure(task)
         if not problem:
             return replace(step, status=CommandStatus.PASSED)
-        raise _build_step_error(step.name, f"{problem.rstrip('.')}. {self.tasks.quote_log(task)}")
+        raise _build_step_error(step.name, problem)
 
 
 def _build_step_error(step: str, problem: str) -> PreDeployFailed:

@@ -52,10 +52,13 @@ class TrafficMeter:
         """Describe the state after a cleanup, with the revision that serves. Never raises."""
         return f"{result.standing}. {self.describe()}" if result.touched else result.standing
 
-    def describe(self) -> str:
+    def describe(self, *, has_healthy_voter: bool = True) -> str:
         """Describe which revision serves now, as a sentence. Never raises."""
         try:
-            return _sentence(self.now().sentence)
+            serving = self.now()
+            if serving.revision and not has_healthy_voter:
+                return f"{serving.revision} receives all traffic, but no voter is healthy"
+            return _sentence(serving.sentence)
         except Exception as error:  # noqa: BLE001 # the execution must still reach its end
             return (
                 f"Could not determine which revision is serving traffic ({type(error).__name__}: "

@@ -41,7 +41,7 @@ from quorumshift.domain.snapshots.occasions import (
 )
 from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.ports.deployments import Deployments
-from quorumshift.ports.raft import MemberRestart, SnapshotStore, SupervisedRestart
+from quorumshift.ports.raft import CutOffs, MemberRestart, SnapshotStore, SupervisedRestart
 from quorumshift.ports.system import Clock
 from quorumshift.usecases.bootstrap import Bootstrapper
 from quorumshift.usecases.observer import PAUSE, Observer, retry_until
@@ -67,6 +67,7 @@ class QuorumRecovery:
     ``checks``: ``None`` unless the service can restore snapshots.
     ``saver``: saves the restored data, or is ``None`` if the service saves no snapshots.
     ``before_change``: is called with the confirmed plan, once nothing can refuse it.
+    ``cut_offs``: ``None`` unless quorumshift manages the server's users.
     """
 
     observer: Observer
@@ -81,6 +82,7 @@ class QuorumRecovery:
     checks: RestoreChecks | None = None
     saver: SnapshotSaver | None = None
     before_change: Callable[[RecoveryPlan], None] | None = None
+    cut_offs: CutOffs | None = None
     snapshot_location: str = ""
     """The location of the snapshot to restore. If it's empty, the default snapshot is used."""
     may_overwrite: bool = False
@@ -109,8 +111,14 @@ class QuorumRecovery:
             if plan.decision is RecoveryDecision.NOTHING:
                 return Recovered(plan, rejects_writes=explain_rejected_writes(cluster))
             if not plan.starting or self.clock.now() >= deadline:
-                return Recovered(plan)
+                return Recovered(self._name_cut_offs(plan))
             self.clock.sleep(PAUSE)
+
+    def _name_cut_offs(self, plan: RecoveryPlan) -> RecoveryPlan:
+        if not (self.cut_offs and plan.snapshot) or plan.unfinished:
+            return plan
+        text = self.cut_offs.preview(plan.address if plan.overwrites else "")
+        return replace(plan, costs=(*plan.costs, text)) if text else plan
 
     def _plan_from(self, cluster: ClusterObservation) -> RecoveryPlan:
         """Plan the recovery for one observation. It prefers finishing a restore, then a surviving
@@ -300,6 +308,8 @@ class QuorumRecovery:
         """Test a write, and have the other tasks join. If the operator chose the snapshot, save the
         restored data too, so that the latest snapshot isn't the data that they discarded."""
         address = result.plan.address
+        if self.cut_offs:
+            result = replace(result, kept_out=self.cut_offs.confirm(address))
         inspector = self.checks.raft if self.checks else None
         write_error = inspector.try_write(address) if inspector else ""
         result = self._regrow(result)

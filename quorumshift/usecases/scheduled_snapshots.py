@@ -70,6 +70,7 @@ class ScheduledSnapshots:
         """Return the updated record, and the snapshot to save now, if any."""
         guarded = self.read_identity() or Identity()
         cluster = self.snapshots.observer.observe(deployment=None)
+        self.snapshots.record_cut_offs(cluster)
         analysis = analyse_cluster(cluster, self.capabilities, self.snapshots.policy)
         last = backups.update_record(replace(stored, is_daily=self.is_daily), analysis, guarded)
         # A deployment takes nodes down on purpose, and has saved a snapshot first.

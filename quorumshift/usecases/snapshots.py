@@ -4,10 +4,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from quorumshift.domain.cluster.health import evaluate_health
+from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.server_problems import choose_snapshot_source
 from quorumshift.domain.errors import Transient
-from quorumshift.ports.raft import SnapshotSource, SnapshotStore, SnapshotThrottled
+from quorumshift.ports.raft import CutOffs, SnapshotSource, SnapshotStore, SnapshotThrottled
 from quorumshift.usecases.observer import Observer
 
 _TURN_SECONDS = 1.0
@@ -21,6 +22,7 @@ class SnapshotSaver:
     source: SnapshotSource
     store: SnapshotStore
     policy: Policy
+    cut_offs: CutOffs | None = None
 
     def save(
         self, name: str, seconds: float, address: str = "", *, waits_for_turn: bool = True
@@ -41,7 +43,13 @@ class SnapshotSaver:
             problem = "the Raft cluster has no leader"
         if voter is None:
             raise Transient(f"no snapshot was saved, because {problem}")
+        self.record_cut_offs(cluster)
         return self.save_from(voter.address, name, seconds, waits_for_turn=waits_for_turn)
+
+    def record_cut_offs(self, cluster: ClusterObservation) -> None:
+        """Record the access that was taken away, which the earlier snapshots still have."""
+        if self.cut_offs and (leader := evaluate_health(cluster, self.policy).leader):
+            self.cut_offs.record(leader.address)
 
     def save_from(
         self, address: str, name: str, seconds: float, *, waits_for_turn: bool = True

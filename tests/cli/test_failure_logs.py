@@ -35,6 +35,15 @@ def start_release(shell):
     return output, list_new()[0]
 
 
+def use_terminal(monkeypatch):
+    class Terminal(io.StringIO):
+        def isatty(self):
+            return True
+
+    monkeypatch.delenv("CI", raising=False)
+    monkeypatch.setattr("tests.docs.shell.io", type("io", (), {"StringIO": Terminal}))
+
+
 def read_report(shell, options=""):
     file = shell.folder / "report.html"
     shell.run(0, f"report -o {file} {options}")
@@ -42,7 +51,7 @@ def read_report(shell, options=""):
 
 
 @pytest.mark.parametrize("layout", [*BLUE_GREEN, *GUARDED])
-def test_after_an_alarm_the_email_and_the_report_lead_to_the_new_tasks_lines(shell):
+def test_after_an_alarm_the_email_and_the_report_lead_to_the_new_tasks_lines(shell, monkeypatch):
     output, task = start_release(shell)
     shell.wait(60)
     shell.world.aws.alarms.add(ALARM)
@@ -62,6 +71,8 @@ def test_after_an_alarm_the_email_and_the_report_lead_to_the_new_tasks_lines(she
     assert SECRET in lines
     assert "sample:11" not in lines
 
+    assert SECRET not in json.dumps(read_report(shell))
+    use_terminal(monkeypatch)
     logs = "\n".join(task["log"] for task in read_report(shell)["tasks"])
     assert SECRET in logs
     assert "sample:11" not in logs
@@ -83,11 +94,7 @@ def test_watch_prints_a_crashed_tasks_last_lines_only_for_a_person(shell, monkey
     assert SECRET not in piped
     assert "next quorumshift logs --execution release" in piped
 
-    class Terminal(io.StringIO):
-        def isatty(self):
-            return True
-
-    monkeypatch.setattr("tests.docs.shell.io", type("io", (), {"StringIO": Terminal}))
+    use_terminal(monkeypatch)
     assert f"ends with: | starting on sample:12 | {SECRET}" in shell.run(ROLLED_BACK, "watch")
     assert SECRET not in shell.run(ROLLED_BACK, "watch --output json")
     monkeypatch.setenv("CI", "true")

@@ -1,11 +1,14 @@
 """Tests ``quorumshift logs`` against simulated clusters of both modes."""
 
+import itertools
 import json
+from datetime import UTC, datetime
+from types import SimpleNamespace
 
 import pytest
 
 from quorumshift.cli.commands import logs as command
-from quorumshift.cli.main import main
+from quorumshift.cli.main import build_parser, main
 from quorumshift.domain.arns import arn_suffix
 from tests.adapters.aws.api import make_client_error
 from tests.cli.task_output import TaskOutput
@@ -122,6 +125,48 @@ def test_following_prints_each_line_once_and_finds_new_tasks(shell, output, monk
     output.write(scenarios.all_tasks(shell)[-1], "done")
     shell.until(lambda: follower.over)
     assert printed == ["starting on sample:11"] * 3 + ["starting on sample:12"] * 3 + ["done"]
+
+
+@in_blue_green
+def test_following_loses_no_line_when_requests_are_throttled(shell, output, monkeypatch):
+    printed, calls = [], itertools.count()
+    operations = shell.world.aws.operations
+
+    def throttle(operation):
+        def call(**request):
+            if (number := next(calls)) < 40 and number % 8 < 4:
+                raise make_client_error("ThrottlingException")
+            return operation(**request)
+
+        return call
+
+    def print_until_done(line):
+        printed.append(line.partition(" | ")[2])
+        return printed[-1] != "done"
+
+    for service, name in (("logs", "get_log_events"), ("ecs", "list_tasks")):
+        operations[service][name] = throttle(operations[service][name])
+    monkeypatch.setattr(command, "print_to_pipe", print_until_done)
+    follower = shell.world.hub.spawn(lambda: shell.typed("logs --follow"))
+    shell.wait(120)
+    output.write(scenarios.all_tasks(shell)[-1], "done")
+    shell.until(lambda: follower.over)
+    assert printed == ["starting on sample:11"] * 3 + ["done"]
+
+
+@in_blue_green
+def test_a_pattern_can_match_the_start_of_any_line_of_an_event(shell, output):
+    output.write(scenarios.all_tasks(shell)[0], "Exception\nCaused by: full disk")
+    assert "full disk" in shell.run(0, "logs --grep '^Caused by'")
+
+
+@pytest.mark.parametrize(
+    ("text", "ago"), [("20270109", 86400), ("1w", 604800), ("1h ago", 3600), ("600", 600)]
+)
+def test_since_takes_a_compact_date_and_weeks(text, ago, monkeypatch):
+    now = datetime(2027, 1, 10, tzinfo=UTC).timestamp()
+    monkeypatch.setattr(command, "time", SimpleNamespace(time=lambda: now))
+    assert build_parser("logs").parse_args(["logs", "--since", text]).since == now - ago
 
 
 @in_blue_green

@@ -26,14 +26,14 @@ pytestmark = pytest.mark.extended
 TARGET_GROUP_PAIR: dict[str, Any] = {"prodTrafficRoute": {"listenerArns": ["arn:production"]}}
 
 
-def describe_traffic(world, *pairs: dict[str, Any]) -> str:
+def describe_traffic(world, *pairs: dict[str, Any], healthy=None) -> str:
     """Return the status line about traffic, for a deployment group with these target group
     pairs."""
     group = {"loadBalancerInfo": {"targetGroupPairInfoList": list(pairs)}}
     world.answer("codedeploy.get_deployment_group", {"deploymentGroupInfo": group})
     service = Service(argparse.Namespace(config=ETCD.configuration, region=None, profile=None))
     service.__dict__["account"] = SimpleNamespace(client=functions.client)
-    return describe_serving(service.live, None)[1]
+    return describe_serving(service.live, healthy)[1]
 
 
 @pytest.mark.parametrize(
@@ -52,6 +52,11 @@ def test_a_revision_is_reported_as_serving_only_if_the_listener_forwards_to_its_
     """``leads`` is the target group that receives all production traffic."""
     world.service.lead({leads: 100})
     assert describe_traffic(world, TARGET_GROUP_PAIR).startswith(says)
+
+
+def test_a_revision_without_a_healthy_voter_is_not_reported_as_serving(world):
+    text = describe_traffic(world, TARGET_GROUP_PAIR, healthy=set())
+    assert text == "sample:11 receives all traffic, but no voter is healthy"
 
 
 def test_status_shows_image_tags_beside_the_digest_and_succeeds_if_ecr_denies_access(tmp_path):

@@ -105,6 +105,17 @@ def find_formation_problem(account, keys=BOOTSTRAPPED, status=UNFORMED):
     return check_formation(account.as_service(keys), status)
 
 
+@pytest.fixture
+def terminal(monkeypatch):
+    monkeypatch.setattr("quorumshift.adapters.aws.formation.is_operators_terminal", lambda: True)
+
+
+def test_only_a_terminal_gets_the_first_tasks_logs():
+    (advice,) = find_formation_problem(Account()).task_logs
+    assert advice == "To read the tasks' logs, run `quorumshift logs`."
+
+
+@pytest.mark.usefixtures("terminal")
 def test_status_shows_the_first_tasks_logs_instead_of_blaming_the_network():
     problem = find_formation_problem(Account())
     assert problem.task_logs == ("The log of task a1 ends with:", f"  {ERROR}\\x1b]0;title")
@@ -127,6 +138,7 @@ def test_a_lost_or_running_cluster_is_not_taken_for_a_new_one():
     assert find_formation_problem(Account(), status=running) == running
 
 
+@pytest.mark.usefixtures("terminal")
 def test_doctor_fails_with_the_first_tasks_logs():
     service = Account().as_service(BOOTSTRAPPED)
     unformed = formation.find_unformed(service.client, service.configuration, [OUTSIDER.task])
@@ -138,6 +150,7 @@ def test_doctor_fails_with_the_first_tasks_logs():
     assert ERROR in report
 
 
+@pytest.mark.usefixtures("terminal")
 def test_install_shows_the_logs_while_it_waits_and_when_it_gives_up(monkeypatch, capsys):
     seconds, shown_at = [0], []
 

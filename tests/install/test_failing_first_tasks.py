@@ -125,7 +125,10 @@ def test_a_rolling_service_is_unfinished_only_if_its_stack_was_never_created(
     assert guard.has_unfinished_service(service) is is_unfinished
 
 
-def test_install_explains_a_crash_and_continues_with_a_corrected_image(miniature):
+def test_install_explains_a_crash_and_continues_with_a_corrected_image(miniature, monkeypatch):
+    monkeypatch.setattr(
+        "quorumshift.cli.commands.install.task_watcher.is_operators_terminal", lambda: True
+    )
     use_prod(miniature)
     set_service(miniature, "exit")
     output = miniature.run(INSTALL, 1)

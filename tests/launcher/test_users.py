@@ -96,6 +96,31 @@ def test_a_further_user_gets_its_prefix_and_a_rotation_gains_nothing(tmp_path, m
         assert cluster.list_writable(Application(cluster.issue("orders.2", "orders/"))) == []
 
 
+def test_a_user_that_is_created_again_never_reaches_keys_outside_its_new_prefix(tmp_path):
+    with launch_cluster(tmp_path) as cluster:
+        everything = Application(cluster.issue("billing"))
+        assert cluster.list_writable(everything) == ["orders/1", "payroll/1"]
+        narrowed = Application(cluster.issue("billing", "orders/"))
+        assert cluster.list_writable(narrowed) == ["orders/1"]
+        assert cluster.list_writable(everything) == ["orders/1"]
+
+        cluster.administer("user/add", name="by-hand", password="password")
+        cluster.administer("user/grant", user="by-hand", role="app")
+        for user, prefix in (("billing", "payroll/"), ("billing.2", "x/"), ("by-hand", "orders/")):
+            refusal = Application(cluster.issue(user, prefix)).log_in(cluster.address)
+            assert (refusal.status, "outside its prefix" in refusal.message) == (403, True)
+        cluster.administer("user/revoke", name="billing", role="keys:orders/*")
+        assert Application(cluster.issue("billing", "payroll/")).log_in(cluster.address).ok
+
+
+def test_an_edited_client_user_inherits_only_from_earlier_client_users(tmp_path):
+    with launch_cluster(tmp_path) as cluster:
+        for user in ("approvals", "app-metrics"):
+            assert cluster.list_writable(Application(cluster.issue(user, "payroll/")))
+        cluster.start_a_task(CLIENT_USER="app-2", CLIENT_PASSWORD="second")
+        assert cluster.administer("user/get", name="app-2")["roles"] == ["app"]
+
+
 def test_a_new_task_never_gives_more_than_an_administrator_has_left(tmp_path):
     with launch_cluster(tmp_path) as cluster:
         cluster.limit_app_to_orders()

@@ -27,7 +27,8 @@ def test_a_production_service_gets_past_a_crashing_first_image(engine, tmp_path)
 def install_crashing_image(terminal):
     output = terminal.run(INSTALL, BROKEN)
     assert "Essential container in task exited; exit code 1" in output
-    assert re.search("log group /ecs/orders, ends with: .*simulated crash", output)
+    assert "simulated crash" not in output  # this isn't a terminal
+    assert "simulated crash" in terminal.run(re.search("`(aws logs .*?)`", output)[1])
 
 
 def cancel(account, terminal):

@@ -14,7 +14,6 @@ from tests.service_lifecycle.terminal import Terminal
 from tests.service_lifecycle.test_install import INSTALL, REFUSED
 
 BROKEN = 1
-LOGGED_CAUSE = "The log of task .* ends with: .*certificate"
 
 
 @pytest.mark.slow
@@ -40,7 +39,8 @@ def main(folder):
         output = terminal.run(INSTALL, BROKEN)
         status = terminal.run("quorumshift status")
         for text in (output, status, terminal.run("quorumshift doctor", REFUSED)):
-            assert re.search(LOGGED_CAUSE, text)
+            assert "To read the tasks' logs, run `quorumshift logs`" in text
+        assert "certificate" in terminal.run("quorumshift logs")
         assert "next read the tasks' logs" in status
 
         start_over = re.search("`(quorumshift uninstall [^`]*)`", output)[1]

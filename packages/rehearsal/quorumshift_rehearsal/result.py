@@ -50,7 +50,7 @@ class Requests:
 class Writes:
     """The load generator's writes. The acknowledged ones are read back at the end.
 
-    ``longest_stall_ms``: the duration of the slowest write.
+    ``longest_stall_ms``: the longest time without an acknowledged write.
     ``failed``: writes that weren't acknowledged.
     ``unreadable``: acknowledged writes that couldn't be read back without a quorum, and may or may
     not be lost.
@@ -197,7 +197,7 @@ class Between:
     none was removed.
     ``settled_seconds``: the time from the event to the expected state, or ``None`` if it wasn't
     reached.
-    ``longest_stall_ms``: the slowest write that was due from the event until a second after the
+    ``longest_stall_ms``: the longest stall that began from the event until a second after the
     last removal of a voter, or until the end if none was removed.
     """
 

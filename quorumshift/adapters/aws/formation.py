@@ -1,7 +1,8 @@
 """Explains why the tasks of a service that the stacks created haven't formed a cluster.
 
 The Lambda functions only see that no node has a member list, which looks like a network problem.
-The cause is usually in the tasks' logs, so ``install``, ``status`` and ``doctor`` show those.
+The cause is usually in the tasks' logs, so ``install``, ``status`` and ``doctor`` show those to
+a person, and otherwise the command that prints them.
 """
 
 import contextlib
@@ -14,6 +15,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from quorumshift.adapters.aws.bootstrap_table import BootstrapTable
 from quorumshift.adapters.aws.ecs.reader import describe_definition
 from quorumshift.adapters.aws.logs import TaskLogs
+from quorumshift.adapters.terminal import is_operators_terminal
 from quorumshift.config import Configuration
 from quorumshift.config.settings import bootstrap_table
 from quorumshift.domain.arns import arn_suffix
@@ -21,6 +23,7 @@ from quorumshift.domain.errors import Transient
 from quorumshift.domain.reconciler.bootstrap import BootstrapState
 from quorumshift.domain.text import escape_control_characters
 
+READ_LOGS = "To read the tasks' logs, run `quorumshift logs`."
 _MAX_TASKS = 3
 _LINES_PER_TASK = 10
 
@@ -32,7 +35,7 @@ class Unformed:
     is_new: bool
     """Whether the bootstrap record proves that there has never been a cluster."""
     log: tuple[str, ...]
-    """The last lines of a few tasks, below a heading for each task."""
+    """The last lines of a few tasks, below a heading for each task, or how to read them."""
 
     @property
     def cause(self) -> str:
@@ -53,6 +56,8 @@ def find_unformed(
         return None
     if has_run := has_cluster_run(client, configuration):
         return None
+    if not is_operators_terminal():
+        return Unformed(has_run is False, (READ_LOGS,))
     log = []
     for task in tasks[:_MAX_TASKS]:
         log.append(f"The log of task {arn_suffix(task)} ends with:")

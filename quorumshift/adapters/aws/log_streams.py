@@ -106,17 +106,19 @@ class LogStream:
     def read_last(self, count: int, matches: Callable[[str], object] | None) -> list[LogEvent]:
         """Return the last ``count`` events whose message matches, and skip all the earlier ones."""
         found: list[LogEvent] = []
+        forward_token = None
         token, limit = None, {} if matches else {"limit": min(count, 10_000)}
         with _ignoring_missing_stream():
             while len(found) < count:
                 page = self._read_page(token, startFromHead=False, **limit)
-                self._forward_token = self._forward_token or page["nextForwardToken"]
+                forward_token = forward_token or page["nextForwardToken"]
                 found[:0] = (
                     one for one in page["events"] if not matches or matches(one["message"])
                 )
                 if page["nextBackwardToken"] == token:
                     break
                 token = page["nextBackwardToken"]
+        self._forward_token = forward_token
         return found[-count:]
 
     def _read_page(self, token: str | None, **arguments: Any) -> Any:

@@ -5,6 +5,7 @@ import contextlib
 import hashlib
 import json
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
 from datetime import datetime
 from itertools import chain
 from typing import Any
@@ -14,6 +15,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, paginate
 from quorumshift.domain.deleted_resources import RECREATE
 from quorumshift.domain.errors import QuorumshiftError, SnapshotFailed, Transient
+from quorumshift.domain.snapshots.occasions import CUT_OFFS_KEY
 from quorumshift.domain.snapshots.provenance import StoredFile, identify_snapshots
 from quorumshift.domain.snapshots.restore_test import TEST_RECORD_KEY, SnapshotHeader
 from quorumshift.domain.snapshots.retention import SavedSnapshot
@@ -24,6 +26,7 @@ PART_BYTES = 8 << 20
 
 PIECE_BYTES = 1 << 20
 _CHECKSUM = "SHA256"
+_RECORD_KEYS = (TEST_RECORD_KEY, CUT_OFFS_KEY)
 _STATE_CHECKSUMS = "raft-checksums"
 """The metadata key of a ``SnapshotHeader``'s checksums."""
 
@@ -62,7 +65,7 @@ class SnapshotBucket:
                 optional=True,  # an empty bucket's response has no "Contents"
                 Bucket=self._bucket,
             )
-            files = (entry for entry in objects if entry["Key"] != TEST_RECORD_KEY)
+            files = (entry for entry in objects if entry["Key"] not in _RECORD_KEYS)
             return identify_snapshots(self._bucket, map(_parse_listed_object, files))
         except ClientError as error:
             raise _build_read_error(f"s3://{self._bucket}", error) from error
@@ -141,6 +144,31 @@ class SnapshotBucket:
                 self._s3.abort_multipart_upload(**upload)
             raise
         return size
+
+
+@dataclass(frozen=True, slots=True)
+class BucketFile:
+    """Implements ``ports.RecordFile``."""
+
+    s3: Any
+    bucket: str
+    key: str
+
+    def read(self) -> str:
+        try:
+            return str(self.s3.get_object(Bucket=self.bucket, Key=self.key)["Body"].read().decode())
+        except ClientError as error:
+            if aws_error_code(error) == "NoSuchKey":
+                return ""
+            raise _build_read_error(f"s3://{self.bucket}/{self.key}", error) from error
+        except (BotoCoreError, OSError) as error:
+            raise Transient(f"the download of {self.key} was interrupted: {error}") from error
+
+    def write(self, text: str) -> None:
+        try:
+            self.s3.put_object(Bucket=self.bucket, Key=self.key, Body=text.encode())
+        except ClientError as error:
+            raise SnapshotFailed(aws_error_message(error)) from error
 
 
 def _parse_listed_object(entry: Mapping[str, Any]) -> StoredFile:

@@ -1,11 +1,13 @@
 """The read-only commands ``history`` and ``report``."""
 
 import argparse
+import shlex
 import sys
 import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from quorumshift.adapters.terminal import is_operators_terminal
 from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import Service, add_execution, add_options, put, with_service
 from quorumshift.report.wrapping import get_page_width
@@ -144,6 +146,9 @@ def _list_task_logs(
             for task in timeline.tasks.values()
             if task.is_new
         ]
+    if not is_operators_terminal():  # a CI job may publish the file
+        command = f"quorumshift logs --execution={shlex.quote(execution.name)}"
+        return [{**task, "log": f"(to read the log, run `{command}`)"} for task in tasks]
     return [
         {**task, "log": read_last_lines(service.live, task["revision"], task["task"], until)}
         for task in tasks

@@ -42,14 +42,14 @@ def add_to(command: Any) -> None:
         nargs="?",
         const="latest",
         metavar="NAME",
-        help="only the new tasks of the deployment with this execution name or ARN (without NAME: "
-        "the latest)",
+        help="only the new tasks and pre-deploy steps of the deployment with this execution name "
+        "or ARN (without NAME: the latest)",
     )
     command.add_argument(
         "--since",
         type=_parse_start,
         metavar="TIME",
-        help="start this long ago, such as 10m or 2d, or at a time such as 2027-01-15T08:00, which "
+        help="start this long ago, such as 10m or 1w, or at a time such as 2027-01-15T08:00, which "
         "is in UTC unless it has an offset (default: 1h, or the start of --execution)",
     )
     command.add_argument(
@@ -78,10 +78,10 @@ def add_to(command: Any) -> None:
 
 
 def _parse_start(text: str) -> float:
-    """Return epoch seconds. A plain number is a duration, although it may also be an ISO date."""
+    """Return epoch seconds. A plain number is a duration, unless it has a date's eight digits."""
     try:
-        if "-" not in text:
-            return max(0, time.time() - parse_duration_seconds(text))
+        if not re.match(r"\d{4}-|\d{8}", text):
+            return max(0, time.time() - parse_duration_seconds(text.removesuffix(" ago")))
         start = datetime.fromisoformat(text)
         return max(0, start.replace(tzinfo=start.tzinfo or UTC).timestamp())
     except argparse.ArgumentTypeError, ValueError:
@@ -92,7 +92,7 @@ def _parse_start(text: str) -> float:
 
 def _compile_pattern(text: str) -> re.Pattern[str]:
     try:
-        return re.compile(text, re.IGNORECASE)
+        return re.compile(text, re.IGNORECASE | re.MULTILINE)
     except re.error as error:
         raise argparse.ArgumentTypeError(f"{text!r} is not a regular expression: {error}") from None
 
@@ -118,6 +118,7 @@ def _print_logs(service: Service, options: argparse.Namespace) -> int:
         container=options.container,
         matches=options.grep and options.grep.search,
         tail=_DEFAULT_TAIL if is_default else options.tail or 0,
+        follows=options.follow,
     )
     reader, is_empty = LogReader(service.live, query), True
     while True:

@@ -5,13 +5,13 @@ A ``Timeline`` turns the history's events into entries and a ``Scene``, which *v
 
 import argparse
 import contextlib
-import os
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
+from quorumshift.adapters.terminal import is_operators_terminal
 from quorumshift.cli.durations import parse_duration_seconds
 from quorumshift.cli.errors import ExitCode, exit_code_for, report_exit
 from quorumshift.cli.output import print_result, supports_live_display
@@ -33,7 +33,6 @@ from quorumshift.report.model.progress import (
     APPROVAL_WAIT_POINTS,
     WAIT_POINTS,
     Progress,
-    StoppedTask,
 )
 from quorumshift.report.wrapping import format_log_line
 
@@ -150,20 +149,20 @@ def follow_execution(
     if execution.running:
         tell(f"Reached {until}. To keep watching, run: quorumshift watch {name}")
     exit_code = print_execution_result(service, execution, options.output, timeline.entries)
-    # A log line may hold a secret, so it's only for a person. Some CI systems emulate a terminal.
-    is_interactive = sys.stdout.isatty() and options.output == "text" and not os.environ.get("CI")
-    if exit_code and is_interactive and timeline.progress.stopped_tasks:
-        _print_last_lines(service, execution, timeline.progress.stopped_tasks[-1])
+    if exit_code and options.output == "text" and is_operators_terminal():
+        _print_last_lines(service, execution, timeline)
     return exit_code
 
 
-def _print_last_lines(service: Service, execution: Execution, task: StoppedTask) -> None:
+def _print_last_lines(service: Service, execution: Execution, timeline: Timeline) -> None:
+    """Print the end of the log of the last task that crashed, if any."""
     from quorumshift.report.read.logs import read_last_lines
 
-    task_id = arn_suffix(task.failure.task)
-    lines = read_last_lines(service.live, task.revision, task_id, execution.stopped).splitlines()
-    excerpt = "\n".join(lines[-_CRASH_LINES:])
-    print_result(f"\nThe log of task {task_id} ends with:\n{quote_lines(excerpt).rstrip()}")
+    for task in timeline.progress.stopped_tasks[-1:]:
+        task_id = arn_suffix(task.failure.task)
+        log = read_last_lines(service.live, task.revision, task_id, execution.stopped)
+        excerpt = "\n".join(log.splitlines()[-_CRASH_LINES:])
+        print_result(f"\nThe log of task {task_id} ends with:\n{quote_lines(excerpt).rstrip()}")
 
 
 def show_progress(

@@ -16,13 +16,12 @@ _MAX_FAMILY_LENGTH = 255
 class StepTask:
     """A step's task, as ECS describes it.
 
-    ``definition``: the ARN of its task definition. ``status``: ECS's ``lastStatus``.
+    ``status``: ECS's ``lastStatus``.
     ``is_stopping``: its desired status is ``STOPPED``. ``reason``: why it's stopping.
     ``exit_code``: the command's, once it has exited.
     """
 
     arn: str
-    definition: str
     status: str
     is_stopping: bool = False
     stop_code: str = ""
@@ -113,7 +112,7 @@ def _replace_server_with_command(
     container.pop("restartPolicy", None)  # it would run the command a second time
     logging = container.get("logConfiguration", {})
     if logging.get("logDriver") == "awslogs":
-        # The pipeline may read only the streams with this prefix, and not the nodes' logs.
+        # `logs` then doesn't mistake the task for a node that ECS has forgotten.
         logging.setdefault("options", {})["awslogs-stream-prefix"] = family
 
 

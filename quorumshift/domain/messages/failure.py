@@ -101,7 +101,8 @@ def suggest_logs(code: str, execution: str, state: DeployState) -> tuple[Command
     """Return the command for the new tasks' logs, if those may explain the error ``code``.
     Notifications and CI jobs never quote the lines, which may hold secrets."""
     # ``failures`` lists the new tasks that stopped.
-    if code not in _ERRORS_OF_NEW_TASKS and not state.observation.failures:
+    is_step = code == "PreDeployFailed" and state.command_step and state.command_step.task
+    if not (is_step or code in _ERRORS_OF_NEW_TASKS or state.observation.failures):
         return ()
     separator = "=" if execution.startswith("-") else " "
     name = separator + shlex.quote(execution) if execution else ""

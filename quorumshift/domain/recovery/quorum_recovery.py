@@ -135,6 +135,16 @@ class ManualRestore:
 
 
 @dataclass(frozen=True, slots=True)
+class KeptOut:
+    """The users and roles that a restore hasn't brought back."""
+
+    text: str
+    """Which they are, or why they may be back."""
+    commands: tuple[str, ...] = ()
+    """The shell commands that readmit them."""
+
+
+@dataclass(frozen=True, slots=True)
 class Recovered:
     """The result of a recovery."""
 
@@ -159,6 +169,8 @@ class Recovered:
     server reports no such problem."""
     data_loss: str = ""
     """A warning if the restored data isn't what the snapshot was taken from."""
+    kept_out: KeptOut | None = None
+    """The access that an administrator had taken away, and that the restore hasn't given back."""
 
 
 @dataclass(frozen=True, slots=True)

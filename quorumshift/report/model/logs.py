@@ -9,7 +9,7 @@ class LoggedTask:
     field but ``id`` may be empty.
 
     ``revision``: as ``family:number``.
-    ``service``: its ECS service, if that names the node.
+    ``service``: its ECS service, if that names the node, or its pre-deploy step.
     ``is_new``: whether the execution that saw the task started it.
     """
 

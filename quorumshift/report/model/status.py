@@ -183,7 +183,7 @@ class Status:
     ``pending_settings``: only if a stack update left task settings pending: how to apply them.
     ``alerts``: only if no one receives the alerts, or that couldn't be checked: a sentence.
     ``task_logs``: only if the tasks of a service that the stacks created have formed no cluster:
-    the last lines of their logs.
+    the last lines of their logs in a terminal, and otherwise the command that prints them.
     ``alarms``: only if there are any: the CloudWatch alarms that watch the service.
     ``alarms_unchecked``: why the alarms couldn't be read, if they couldn't.
     """

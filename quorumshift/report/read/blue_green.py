@@ -73,7 +73,10 @@ def _follows_restore(service: LiveService) -> bool:
 
 
 def describe_serving(service: LiveService, healthy: Collection[str] | None) -> tuple[str, str]:
-    return service.wiring.definitions.live(), service.wiring.traffic_meter.describe()
+    users = service.wiring.traffic_meter.describe(
+        has_healthy_voter=healthy is None or bool(healthy)
+    )
+    return service.wiring.definitions.live(), users
 
 
 def complete_status(service: LiveService, status: Status) -> Status:

@@ -4,6 +4,7 @@ ECS describes the recent tasks. Older ones are found by their log streams, and l
 histories of the executions that saw them.
 """
 
+import contextlib
 import functools
 import heapq
 import time
@@ -15,7 +16,8 @@ from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.ecs.service import describe, list_tasks, own_address
 from quorumshift.adapters.aws.log_streams import LogsElsewhere, LogSource, LogStream
 from quorumshift.domain.arns import arn_suffix
-from quorumshift.domain.errors import InvalidRequest, ObservationFailed, QuorumshiftError
+from quorumshift.domain.deployment.step_task import name_step_family
+from quorumshift.domain.errors import InvalidRequest, ObservationFailed, QuorumshiftError, Transient
 from quorumshift.domain.messages.execution import Execution
 from quorumshift.domain.text import comma_list
 from quorumshift.report.model.logs import LoggedTask, LogLine
@@ -24,6 +26,7 @@ from quorumshift.report.read.timeline import Timeline
 
 _MAX_EXECUTIONS = 20
 """How many executions are searched for the labels of tasks that ECS has forgotten."""
+_WARNING_SECONDS = 60
 _DELIVERY_SECONDS = 60
 """How long after a task has stopped its last lines may still arrive."""
 
@@ -31,7 +34,8 @@ _DELIVERY_SECONDS = 60
 @dataclass(frozen=True, slots=True)
 class LogQuery:
     """Selects log lines. ``since`` is in epoch seconds, ``execution`` selects its new tasks, and
-    ``tail`` limits each task to its last lines, unless it's 0."""
+    ``tail`` limits each task to its last lines, unless it's 0. A query that ``follows`` is
+    read again, so a request that AWS throttles only delays its lines."""
 
     since: float
     node: str = ""
@@ -39,15 +43,18 @@ class LogQuery:
     container: str = ""
     matches: Callable[[str], object] | None = None
     tail: int = 0
+    follows: bool = False
 
 
 @dataclass(slots=True)
 class _TaskLog:
-    """``first_at``: a time before the first line. ``is_complete``: no more lines will arrive."""
+    """``first_at``: a time before the first line. ``is_complete``: no more lines will arrive.
+    ``tail``: the query's, until those lines have been read."""
 
     task: LoggedTask
     stream: LogStream
     first_at: float = 0
+    tail: int = 0
     is_complete: bool = False
 
 
@@ -61,6 +68,7 @@ class LogReader:
         self._logs: dict[str, _TaskLog] = {}
         self._running: set[str] = set()
         self._is_first_read = True
+        self._next_warning_at = 0.0
         self._find_source = functools.cache(self._read_source)
         self._elsewhere: dict[str, None] = {}
         self.groups: set[str] = set()
@@ -68,27 +76,42 @@ class LogReader:
     def read(self) -> Iterator[LogLine]:
         """Yield the lines that no earlier call has yielded, oldest first."""
         now = time.time()
-        self._find_tasks(now)
-        tail = self._query.tail if self._is_first_read else 0
-        self._is_first_read = False
+        with self._postponing_failure():
+            self._find_tasks(now)
+            self._is_first_read = False
         # ECS's lists are eventually consistent, so a task that seemed to be gone may be back.
         logs = (
-            self._read_log(log, tail, now)
+            self._read_log(log, now)
             for task_id, log in self._logs.items()
             if task_id in self._running or not log.is_complete
         )
         return (line for line in heapq.merge(*logs, key=attrgetter("at")) if line.task)
 
-    def _read_log(self, log: _TaskLog, tail: int, now: float) -> Iterator[LogLine]:
+    def _read_log(self, log: _TaskLog, now: float) -> Iterator[LogLine]:
         # The merge starts by taking a line from every task. This placeholder delays the first
         # request until the merge has reached the task's time, since there may be hundreds of them.
         yield LogLine(log.first_at, "", "", "", "")
         task, stream, matches = log.task, log.stream, self._query.matches
-        for event in stream.read_last(tail, matches) if tail else stream.read_next(int(now * 1000)):
-            at, message = event["timestamp"] / 1000, event["message"]
-            if not matches or matches(message):
-                yield LogLine(at, task.node, task.id, task.revision, message)
-        log.is_complete = task.id not in self._running
+        with self._postponing_failure():
+            until = int(now * 1000)
+            for event in (
+                stream.read_last(log.tail, matches) if log.tail else stream.read_next(until)
+            ):
+                at, message = event["timestamp"] / 1000, event["message"]
+                if not matches or matches(message):
+                    yield LogLine(at, task.node, task.id, task.revision, message)
+            log.tail, log.is_complete = 0, task.id not in self._running
+
+    @contextlib.contextmanager
+    def _postponing_failure(self) -> Iterator[None]:
+        try:
+            yield
+        except Transient as error:
+            if not self._query.follows:
+                raise
+            if time.time() >= self._next_warning_at:
+                self._next_warning_at = time.time() + _WARNING_SECONDS
+                self._service.warn(f"Some lines are delayed, and will follow: {error}")
 
     def _find_tasks(self, now: float) -> None:
         """Add the selected tasks that aren't known yet."""
@@ -101,6 +124,9 @@ class LogReader:
             tasks = {task.id: tasks.get(task.id, task) for task in seen if task.is_new}
         for task in tasks.values():
             self._add(task, self._find_source(task.revision))
+        for step in self._timeline.step_tasks.values():
+            self._add(step, self._find_step_source(step.revision))
+            self._running.add(step.id)  # it's in no service, so we don't see it stop
         if not self._is_first_read:
             return
         if not execution:
@@ -118,7 +144,8 @@ class LogReader:
             return
         stream = LogStream(self._service.client("logs"), source, task.id, self._since)
         # A pending task has no address yet, so its labels are updated.
-        self._logs.setdefault(task.id, _TaskLog(task, stream, first_at)).task = task
+        tail = self._query.tail if self._is_first_read else 0
+        self._logs.setdefault(task.id, _TaskLog(task, stream, first_at, tail)).task = task
 
     def _list_ecs_tasks(self, now: float) -> dict[str, LoggedTask]:
         settings = self._service.settings
@@ -170,6 +197,13 @@ class LogReader:
             if execution.started < self._query.since:
                 break
         return tasks
+
+    def _find_step_source(self, revision: str) -> LogSource | None:
+        """Return where a revision's pre-deploy steps log, which differs in the stream's prefix."""
+        if (source := self._find_source(revision)) is None:
+            return None
+        family, container = revision.partition(":")[0], source.prefix.split("/")[-2]
+        return replace(source, prefix=f"{name_step_family(family)}/{container}/")
 
     def _read_source(self, revision: str) -> LogSource | None:
         """Return where a revision's tasks log, or ``None`` if we can't read that."""

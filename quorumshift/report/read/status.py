@@ -256,7 +256,7 @@ def check_formation(service: LiveService, status: Status) -> Status:
     status = replace(status, task_logs=unformed.log)
     if not unformed.is_new:
         return status
-    advice = "read the tasks' logs below. If they show no error, run `quorumshift doctor`"
+    advice = "read the tasks' logs (see below). If they show no error, run `quorumshift doctor`"
     cause = unformed.cause.capitalize()
     gaps = tuple(
         replace(gap, cause=cause, fix=advice) if gap.code == MEMBERSHIP_UNKNOWN else gap

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.messages.execution import Event, EventType, Execution, Position
 from quorumshift.report.model.logs import LoggedTask
 from quorumshift.report.model.scene import Scene
@@ -25,10 +26,12 @@ class Timeline:
     ``entries``: all entries so far.
     ``data``, ``progress``: the execution's latest data, and what the screens show of it.
     ``tasks``: every task that a poll has seen, by ID.
+    ``step_tasks``: the tasks of the pre-deploy steps so far, by ID.
     """
 
     def __init__(self) -> None:
         self.tasks: dict[str, LoggedTask] = {}
+        self.step_tasks: dict[str, LoggedTask] = {}
         self.visits: list[Visit] = []
         self.entries: list[TimelineEntry] = []
         self.data = ExecutionData()
@@ -71,6 +74,9 @@ class Timeline:
         for task in self.progress.tasks:
             earlier = self.tasks.setdefault(task.id, task)
             self.tasks[task.id] = replace(earlier, is_new=earlier.is_new or task.is_new)
+        if (step := self.data.command_step) and step.task:
+            task_id, revision = arn_suffix(step.task), arn_suffix(self.data.revision.new)
+            self.step_tasks[task_id] = LoggedTask(task_id, revision, service=step.name)
 
     def add_event(self, event: Event) -> list[TimelineEntry]:
         """Add one event, and return the new entries."""

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.ecs.task_definitions import Container
     from quorumshift.domain.outage_risks import Outage
     from quorumshift.domain.upgrades import IrreversibleUpgrades
-    from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
+    from quorumshift.ports.raft import CheckedRaft, CutOffs, RaftControl, RecordFile, SnapshotSource
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients
     from quorumshift.servers.etcd.client import EtcdClient
@@ -86,10 +86,20 @@ class Etcd(ServerKind):
 
         return EtcdSnapshots(_connect(settings, access))
 
+    has_cut_offs = True
+
+    def cut_offs(self, settings: Settings, access: Access, file: RecordFile) -> CutOffs:
+        from quorumshift.servers.etcd.cut_offs import EtcdCutOffs
+        from quorumshift.servers.etcd.signing_client import SigningEtcdClient
+
+        client = SigningEtcdClient(settings.raft_port, access)
+        return EtcdCutOffs(client, access, file, settings.recovery_port)
+
     # Provisioning
 
     launcher = f"{__name__}.launcher.main"
     launcher_imports = (
+        "quorumshift.domain.etcd_cut_offs",
         "quorumshift.domain.etcd_users",
         *(f"{__name__}.{module}" for module in ("experimental", "restored_revisions", "tokens")),
     )

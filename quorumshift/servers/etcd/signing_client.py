@@ -41,6 +41,14 @@ class SigningEtcdClient(EtcdClient):
         member's status, or in :meth:`refusal_of_changes`."""
         return ""
 
+    def has_same_users(self, address: str, cluster: str, revision: int, seconds: float) -> bool:
+        """Whether this is that cluster, and its users and roles haven't changed since that auth
+        revision. This adds nothing to the Raft log."""
+        self.refresh()
+        any_key = {"key": "AA==", "serializable": True, "count_only": True}
+        response = self._send(address, f"{_KEY_PATHS}range", any_key, seconds, self._sign(revision))
+        return response.ok and response.body["header"]["cluster_id"] == cluster
+
     def _post_with_auth_revision(
         self, address: str, path: str, body: Mapping[str, object], deadline: Deadline
     ) -> JsonResponse:

@@ -465,7 +465,7 @@ def test_the_preview_refuses_a_downgrade_that_shows_in_the_tag(tmp_path):
         cli.run(0, "deploy --dry-run --image hashicorp/vault:2.0.2")
         for digest in ("", f"@sha256:{'a' * 64}"):
             output = cli.run(4, f"deploy --dry-run --image hashicorp/vault:1.21.4{digest}")
-            assert re.search("REFUSED .*older", output)
+            assert re.search("not started: .*older", output)
 
 
 def test_status_reports_unsafe_percentages_until_they_are_fixed(cluster):

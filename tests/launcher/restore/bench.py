@@ -91,6 +91,7 @@ class Bench:
     """
 
     policy = Policy()
+    cut_offs = None
     server = "etcd"
     """The starter that the service was created from."""
 
@@ -121,6 +122,8 @@ class Bench:
         return {frozenset(member.raft_id for member in view.members) for view in confirmed}
 
     def save(self, location):
+        if self.cut_offs:
+            self.build_recovery().saver.record_cut_offs(self.observe())
         self.bucket.saved[location] = self.take_snapshot()
         return location
 
@@ -142,7 +145,7 @@ class Bench:
             Watched(port, self) for port in (*self.connect_as_function(), self.port, self)
         )
         observer = Observer(ecs, raft, self.clock, self.policy)
-        saver = SnapshotSaver(observer, source, self.bucket, self.policy)
+        saver = SnapshotSaver(observer, source, self.bucket, self.policy, self.cut_offs)
         overwriter = Overwriter(
             observer,
             ecs,
@@ -160,7 +163,8 @@ class Bench:
         checks = RestoreChecks(None, self.bucket, None, self.choices, self.restores)
         if self.server == "etcd":
             checks = replace(checks, raft=raft, fetch_launchers=tasks.fetch_launchers)
-        return replace(recovery, overwriter=overwriter, checks=checks, saver=saver, **choices)
+        parts = {"overwriter": overwriter, "checks": checks, "cut_offs": self.cut_offs}
+        return replace(recovery, saver=saver, **parts, **choices)
 
     def run_command(self, location=GOOD):
         """Do what the command does: plan, save a safety snapshot, and confirm the plan."""

@@ -15,6 +15,7 @@ from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.domain.errors import Transient
 from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
 from quorumshift.servers.etcd.control import EtcdRaft
+from quorumshift.servers.etcd.cut_offs import EtcdCutOffs
 from quorumshift.servers.etcd.signing_client import SigningEtcdClient
 from quorumshift.usecases.restore_checks import RestoreChecks
 from quorumshift_rehearsal.service.node import CLIENT_PORT, RECOVERY_PORT
@@ -26,6 +27,16 @@ from tests.releases.checkout import check_out
 from tests.service_lifecycle.terminal import Terminal
 
 TIMEOUT_SECONDS = 10
+
+
+class TextFile:
+    text = ""
+
+    def read(self):
+        return self.text
+
+    def write(self, text):
+        self.text = text
 
 
 class RealBench(Bench):
@@ -42,10 +53,16 @@ class RealBench(Bench):
         if self.is_secure:
             self.credentials = read_credentials(read_admin_secret(variables), pytest.fail)
         self.clock, self.speaks_grpc = SystemClock(), False
+        if self.is_secure:
+            access = self.build_access()
+            self.cut_offs = EtcdCutOffs(
+                self.build_client(access), access, TextFile(), RECOVERY_PORT
+            )
         self.port = RecoveryPort(
             RECOVERY_PORT,
             self.build_access() if self.is_secure else None,
             lambda: RestoreChecks(self.connect(), self.bucket).find_used_revision(),
+            self.cut_offs,
         )
 
     def build_access(self):

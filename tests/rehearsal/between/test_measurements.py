@@ -7,7 +7,6 @@ from quorumshift_rehearsal.between_deployments.scenario_run import (
     find_longest_stall_ms,
     seconds_to_last_voter_removal,
 )
-from quorumshift_rehearsal.load import Second
 from quorumshift_rehearsal.observer import VotersAt
 
 
@@ -26,9 +25,7 @@ def test_last_vote_left_is_the_time_from_the_trigger_to_the_last_voter_removal()
 
 
 def test_longest_stall_counts_only_the_writes_within_the_time_window() -> None:
-    writes = enumerate((900.0, 20.0, 70.0, 60.0, 800.0))
-    # Each entry is one second with its slowest write. The other fields don't matter here.
-    timeline = tuple(Second(at, 100, 0, {}, longest) for at, longest in writes)
-    assert find_longest_stall_ms(timeline, 1.6, 3.9) == 70.0
-    assert find_longest_stall_ms(timeline, 1.6, math.inf) == 800.0
+    stalls = (900.0, 20.0, 70.0, 60.0, 800.0)
+    assert find_longest_stall_ms(stalls, 1.6, 3.9) == 70.0
+    assert find_longest_stall_ms(stalls, 1.6, math.inf) == 800.0
     assert find_longest_stall_ms((), 1.6, 3.9) == 0.0

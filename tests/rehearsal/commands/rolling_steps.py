@@ -253,7 +253,7 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     uninstall = ("uninstall", "--keep-service")
     assert stage.json(0, *uninstall, "--dry-run", *aws_options)["ending"] == "previewed"
     with stage.on_a_terminal("no\n"):
-        assert "Lambda::Function" in stage.run(4, *uninstall)[1]
+        assert "This deletes the stack" in stage.run(4, *uninstall)[1]
     assert get_protection_by_task(stage) == dict.fromkeys(before, True)
     assert stage.run(0, *uninstall, "--yes", "--verbose")[0].startswith("Removed the guard")
     assert (get_protection_by_task(stage), left()) == (dict.fromkeys(before, False), [])

@@ -69,6 +69,17 @@ def test_the_tally_counts_by_version_and_by_second() -> None:
     assert [(f.at, f.what, f.count) for f in result.errors] == [(1.2, "GET: refused", 1)]
 
 
+@pytest.mark.parametrize(("recovers", "stall_ms"), [(True, 35_010), (False, 34_500)])
+def test_a_stall_lasts_until_a_write_is_acknowledged(recovers, stall_ms):
+    tally = Tally()
+    tally.add(due=0, took=0.01, write=True, version="1", error=None)
+    for due in range(1, 36):
+        tally.add(due=due, took=0.5, write=True, version=None, error="PUT: 503")
+    if recovers:
+        tally.add(due=36, took=0.01, write=True, version="1", error=None)
+    assert tally.result(acknowledged=1, lost=0).longest_stall_ms == stall_ms
+
+
 def test_slow_write_counts_toward_the_second_in_which_it_was_due() -> None:
     tally = Tally()
     tally.began = 1_700_000_000.0

@@ -23,7 +23,7 @@ from quorumshift_rehearsal.between_deployments.service_state import (
 from quorumshift_rehearsal.between_deployments.triggers import Triggers
 from quorumshift_rehearsal.deploying.execution import list_active_executions, machine_arn
 from quorumshift_rehearsal.deploying.modes import RehearsalMode
-from quorumshift_rehearsal.load import LoadResult, Second
+from quorumshift_rehearsal.load import LoadResult
 from quorumshift_rehearsal.observer import Observer, VotersAt
 from quorumshift_rehearsal.result import Between, Hook, Outcome
 from quorumshift_rehearsal.running import RunningService
@@ -193,17 +193,17 @@ class ScenarioRun:
             vote_left_seconds=removal_seconds,
             settled_seconds=self._reached_at and round(self._reached_at - triggered_at, 1),
             longest_stall_ms=find_longest_stall_ms(
-                load.timeline,
+                load.stalls_ms,
                 since,
                 math.inf if removal_seconds is None else since + removal_seconds + 1,
             ),
         )
 
 
-def find_longest_stall_ms(timeline: tuple[Second, ...], since: float, until: float) -> float:
-    """Return the duration of the slowest write that was due between ``since`` and ``until``, which
-    are seconds from the start of the load."""
-    stalls = (second.longest_write_ms for second in timeline if int(since) <= second.at <= until)
+def find_longest_stall_ms(stalls_ms: tuple[float, ...], since: float, until: float) -> float:
+    """Return the longest stall that began between ``since`` and ``until``, which are seconds from
+    the start of the load."""
+    stalls = (stall for second, stall in enumerate(stalls_ms) if int(since) <= second <= until)
     return max(stalls, default=0.0)
 
 

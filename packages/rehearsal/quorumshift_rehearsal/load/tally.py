@@ -1,5 +1,6 @@
 """Collects the load generator's statistics. Callers pass in all times, in seconds."""
 
+import bisect
 from collections import Counter, deque
 from dataclasses import dataclass, field
 
@@ -52,7 +53,8 @@ class LoadResult:
 
     ``lost``: acknowledged writes that were missing or wrong when read back.
     ``unreadable``: acknowledged writes that couldn't be checked in time.
-    ``longest_stall_ms``: the slowest write, even if it failed.
+    ``longest_stall_ms``: the longest time without an acknowledged write, counted from when one was
+    due. ``stalls_ms`` has the longest that began in each second.
     ``version_served``: the version that sent most of the last responses, if there were any.
     ``timeline``: statistics for each second, counted from the epoch time ``began``.
     """
@@ -73,6 +75,7 @@ class LoadResult:
     began: float
     overwrites: Overwrites | None = None
     restore: Restore | None = None
+    stalls_ms: tuple[float, ...] = ()
 
 
 @dataclass(slots=True)
@@ -118,7 +121,8 @@ class Tally:
         self.failed = 0
         self.failed_writes = 0
         self._latencies = Latencies()
-        self._longest_write = 0.0
+        self._writes: list[tuple[float, float, bool]] = []
+        """When each was due and when it ended, and whether it was acknowledged."""
         self._versions: Counter[str] = Counter()
         self._recent_versions: deque[str] = deque(maxlen=min(rate, _RECENT_RESPONSES))
         self._errors = Failures()
@@ -135,7 +139,7 @@ class Tally:
         second.total += 1
         self._latencies.add(took)
         if write:
-            self._longest_write = max(self._longest_write, took)
+            self._writes.append((due, due + took, error is None))
             second.longest_write = max(second.longest_write, took)
         if version is not None:
             self._versions[version] += 1
@@ -168,6 +172,7 @@ class Tally:
     def result(self, *, acknowledged: int, lost: int, unreadable: int = 0) -> LoadResult:
         """Return the whole run's statistics, including the given read-back counts."""
         last = Counter(self._recent_versions).most_common(1)
+        stalls = self._measure_stalls()
         return LoadResult(
             total=self.total,
             failed=self.failed,
@@ -177,13 +182,25 @@ class Tally:
             failed_writes=self.failed_writes,
             lost=lost,
             unreadable=unreadable,
-            longest_stall_ms=round(self._longest_write * 1000, 1),
+            longest_stall_ms=max(stalls, default=0.0),
+            stalls_ms=stalls,
             versions=dict(self._versions),
             version_served=last[0][0] if last else "",
             errors=self._errors.all(),
             timeline=self._timeline_since(0),
             began=self.began,
         )
+
+    def _measure_stalls(self) -> tuple[float, ...]:
+        """Measure from each write's due time until any write was acknowledged, or the last one
+        ended."""
+        ends = sorted(end for _, end, is_acknowledged in self._writes if is_acknowledged)
+        ends.append(max((end for _, end, _ in self._writes), default=0.0))
+        stalls = [0.0] * (max(self._seconds, default=-1) + 1)
+        for due, _, _ in self._writes:
+            stall = ends[bisect.bisect_left(ends, due)] - due
+            stalls[int(due)] = max(stalls[int(due)], round(stall * 1000, 1))
+        return tuple(stalls)
 
     def _timeline_since(self, first: int) -> tuple[Second, ...]:
         """Return the timeline from second ``first``, omitting seconds without a completed

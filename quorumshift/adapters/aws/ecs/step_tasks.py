@@ -14,31 +14,25 @@ from quorumshift.adapters.aws.client import (
     aws_error_message,
 )
 from quorumshift.adapters.aws.ecs.reader import (
-    describe_definition,
     describe_services,
     describe_tasks,
     list_task_arns,
 )
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
-from quorumshift.adapters.aws.log_tail import read_log_tail
-from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.deployment.step_task import (
     TAG,
     StepTask,
     build_step_definition,
     name_step_family,
 )
-from quorumshift.domain.errors import PreDeployFailed, Transient
-from quorumshift.domain.log_excerpt import quote_lines
+from quorumshift.domain.errors import PreDeployFailed
 
 
 @dataclass(frozen=True, slots=True)
 class EcsStepTasks:
-    """Implements ``ports.StepTasks``. ``ecs`` and ``logs`` are AWS clients, and the other fields
-    describe the service."""
+    """Implements ``ports.StepTasks``. The fields after ``ecs`` describe the service."""
 
     ecs: EcsClient
-    logs: Any
     cluster: str
     service: str
     service_family: str
@@ -90,20 +84,6 @@ class EcsStepTasks:
         """Ask ECS to stop the task."""
         self.ecs.stop_task(cluster=self.cluster, task=arn, reason=reason)
 
-    def quote_log(self, task: StepTask) -> str:
-        """Say where the command's log is, and quote its last lines."""
-        task_id = arn_suffix(task.arn)
-        try:
-            container = describe_definition(self.ecs, task.definition).containers[0]
-        except ClientError, Transient:
-            return f"The log of task {task_id} could not be located"
-        group = container.log_options.get("awslogs-group")
-        if not group:
-            return f"Task {task_id} doesn't use the awslogs driver, so its log can't be shown"
-        stream = f"{self._family}/{self.container}/{task_id}"
-        tail = quote_lines(read_log_tail(self.logs, group, stream))
-        return f"Its output ends with:\n{tail}See log stream {stream} in {group}"
-
     def _register(self, revision: str, command: Sequence[str]) -> str:
         """Return the ARN of the step's task definition, reusing an identical recent revision."""
         definitions = EcsTaskDefinitions(
@@ -131,7 +111,6 @@ class EcsStepTasks:
         reasons = dict.fromkeys((task.get("stoppedReason"), container.get("reason")))
         return StepTask(
             arn=task["taskArn"],
-            definition=task["taskDefinitionArn"],
             status=task["lastStatus"],
             is_stopping=task.get("desiredStatus") == "STOPPED",
             stop_code=task.get("stopCode", ""),

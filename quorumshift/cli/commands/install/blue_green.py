@@ -35,6 +35,7 @@ from quorumshift.config.clients import warn_of_rule_quota
 from quorumshift.config.effects import find_effect
 from quorumshift.doctor.report import format_problems
 from quorumshift.doctor.risks import list_blue_green_blockers
+from quorumshift.doctor.snapshot_access import why_backups_would_leak
 from quorumshift.domain.text import and_list
 from quorumshift.install import creation
 from quorumshift.install.assembly import Stack
@@ -88,7 +89,8 @@ class _Installation:
         warn_about_todo_comments(installer.options.config)
         downgrade = self._check_version()
         self._show_config_changes()
-        if obstacles := downgrade or self._check_stacks() or self._check_prerequisites():
+        obstacles = downgrade or self._check_backups() or self._check_stacks()
+        if obstacles := obstacles or self._check_prerequisites():
             return installer.refuse(obstacles)
         zone, obstacles = choose_zone(self._service, self._installed)
         if obstacles:
@@ -128,6 +130,11 @@ class _Installation:
             or self._check_no_deployment()
             or check_edit(self._installed, client)
         )
+
+    def _check_backups(self) -> list[Obstacle]:
+        installed = self._deployed.configuration if self._deployed else None
+        why = why_backups_would_leak(self._service.configuration, installed, self._service.client)
+        return [Obstacle(why)] if why else []
 
     def _check_version(self) -> list[Obstacle]:
         return self._installer.check_version(stack.summary.name for stack in self._installed.stacks)
@@ -189,7 +196,7 @@ class _Installation:
             changes = [change for plan in plans for change in plan.changes]
             if plans:
                 if obstacles := self._check_listeners(changes):
-                    installer.show_changes(changes)
+                    installer.show_changes(changes, is_update=True)
                     return installer.refuse(obstacles)
                 if reason := explain_doomed_update(installer, plans):
                     return installer.refuse([Obstacle(reason)])
@@ -234,7 +241,7 @@ class _Installation:
         """Print the changes and ask for confirmation. Return ``None`` to continue, or else how the
         command ends. A first installation also shows its cost and the cleanup of failed attempts.
         """
-        self._installer.show_changes(changes)
+        self._installer.show_changes(changes, is_update=bool(self._deployed))
         self._prerequisites.show()
         if pipeline := self._installed.pipeline:
             installed = parse_deployment_template(pipeline.template, self._installer.name)

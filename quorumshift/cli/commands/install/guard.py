@@ -35,6 +35,7 @@ from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.service import Service, command_line, somebody, tell
 from quorumshift.cli.snapshot_saving import back_up_installation
 from quorumshift.cli.stored_configuration import find_changed_keys, find_stored_configuration
+from quorumshift.doctor.snapshot_access import why_backups_would_leak
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.observe_only_text import NOT_GUARDED
 from quorumshift.domain.releases import is_too_old
@@ -94,6 +95,11 @@ class GuardInstaller(Installer):
         ]
         return " ".join(obstacle.reason for obstacle in obstacles)
 
+    def check_backups(self) -> str:
+        """Return a refusal if clients could download the snapshots, or else an empty string."""
+        installed = find_stored_configuration(self.service.installed)
+        return why_backups_would_leak(self.service.configuration, installed, self.service.client)
+
     def check_upgrade(self) -> str:
         """Return a refusal if a deployment is running under a guard that is too old, or else an
         empty string. That execution would keep its definition, but call the new functions."""
@@ -147,7 +153,7 @@ class GuardInstaller(Installer):
         """Print the changes and ask for confirmation. Return ``None`` to continue, or else how the
         command ends."""
         self.show_config_changes()
-        self.show_changes(changes)
+        self.show_changes(changes, is_update=self.command == "install" and not self.is_first)
         if self.command == "install":
             self.prerequisites.show()
             for attempt in self.failed_creations:
@@ -207,6 +213,8 @@ def _find_refusal(
     if refusal := guard_checks.find_conflicts(service, guard, has_stack=has_stack):
         return refusal
     if refusal := installer.check_failed_service() or installer.check_upgrade():
+        return refusal
+    if refusal := installer.check_backups():
         return refusal
     if installer.stops_guarding and (refusal := why_must_guard(service)):
         return refusal

@@ -28,6 +28,7 @@ from quorumshift.install.changes import (
     ResourceChange,
     StackEnding,
     format_stack_changes,
+    summarize_whole_stacks,
 )
 from quorumshift.install.first_tasks import compute_creation_minutes
 from quorumshift.install.recreation import repair_non_ascii, with_template
@@ -237,8 +238,13 @@ class Installer:
         if self.changed_keys:
             tell("\n".join(("configuration changes", *format_changed_keys(self.changed_keys))))
 
-    def show_changes(self, changes: Sequence[ResourceChange]) -> None:
-        """Print the changes to each stack's resources."""
+    def show_changes(self, changes: Sequence[ResourceChange], *, is_update: bool) -> None:
+        """Print the changes to each stack's resources. Only name the stacks that are created or
+        deleted, unless the operator has asked for details."""
+        if changes and not (is_update or self.options.verbose or self.options.dry_run):
+            verb = "creates" if self.command == "install" else "deletes"
+            tell(summarize_whole_stacks(changes, verb))
+            return
         text = format_stack_changes(
             changes, get_page_width(), keeps_stack=self.command == "install"
         )

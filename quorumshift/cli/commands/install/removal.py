@@ -84,9 +84,9 @@ class _Removal:
         stacks = reversed(self._installed.stacks)
         changes = [change for stack in stacks for change in stack.list_removals()]
         installer.show_config_changes()
-        installer.show_changes(changes)
         if obstacles := self._list_obstacles():
             return installer.refuse(obstacles)
+        installer.show_changes(changes, is_update=False)
         teardown = Teardown(self._service.wiring, installer.stacks, self._installed)
         try:
             stop = self._request_write_stop()

@@ -1,7 +1,11 @@
 """Watches a new service's first tasks while CloudFormation waits for them, and prints why they
 fail."""
 
+import shlex
+
+from quorumshift.adapters.aws.account import cli_options
 from quorumshift.adapters.aws.formation import read_task_log
+from quorumshift.adapters.terminal import is_operators_terminal
 from quorumshift.cli.service import Service, command_line, tell
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.errors import ObservationFailed, Transient
@@ -98,7 +102,14 @@ class TaskWatcher:
 
     def _describe_failure(self, task: FailedTask) -> str:
         lines = [f"  Task {arn_suffix(task.arn)} stopped: {task.reason}."]
-        if task.has_started:
+        if task.has_started and not is_operators_terminal():
+            # `logs` needs the deployment stack, which doesn't exist yet.
+            command = ["aws", "logs", "filter-log-events", "--log-group-name"]
+            command += [f"/ecs/{self._names.root}", "--query", "events[].[message]"]
+            command += ["--output", "text"]
+            command += cli_options(self._service.account.region, self._service.options.profile)
+            lines.append(f"  To read its output, run `{shlex.join(command)}`.")
+        elif task.has_started:
             lines.append(f"  Its output, in the log group /ecs/{self._names.root}, ends with:")
             log = read_task_log(self._service.client, self._names.cluster, task.arn)
             lines += [f"    {line}" for line in log.splitlines()[-_LOG_LINES:]]

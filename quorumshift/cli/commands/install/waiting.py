@@ -112,7 +112,7 @@ def advise(installer: Installer, cluster: ClusterStatus) -> str:
     if watcher and (advice := watcher.explain_failure()):
         return advice
     if cluster.has_never_formed:
-        return f"The tasks' logs above may show why. {explain_how_to_start_over(service)}"
+        return f"The tasks' logs may show why (see above). {explain_how_to_start_over(service)}"
     return f"Run `{command_line('status', service.options, with_file=True)}` for details."
 
 

@@ -71,6 +71,7 @@ def _format_result(result: Recovered, options: argparse.Namespace) -> str:
     elif result.done:
         paragraphs = [
             _describe_recovered_cluster(result),
+            "\n  ".join((kept.text, *kept.commands)) if (kept := result.kept_out) else "",
             _RESTART_CLIENTS,
             _describe_undo(result, options),
         ]

@@ -21,6 +21,7 @@ from quorumshift.servers.etcd.launcher.checks import (
     refuse_launchers_without_certificates,
 )
 from quorumshift.servers.etcd.launcher.client import USER, Gateway, View
+from quorumshift.servers.etcd.launcher.cut_offs import CutOffs
 from quorumshift.servers.etcd.launcher.member import Etcd, Membership
 from quorumshift.servers.etcd.launcher.proxy import Proxy
 from quorumshift.servers.etcd.launcher.security import ClusterSecurity, read_secrets
@@ -67,13 +68,13 @@ async def _run_launcher(task: Task, options: Sequence[str], health_socket: str) 
     requires_certificates = etcd.requires_client_certificates
     if secrets and requires_certificates:
         await refuse_launchers_without_certificates(task)
-    connect = functools.partial(
+    connect_to = functools.partial(
         Gateway,
-        task.raft_port,
-        certificate.build_client_context() if certificate else None,
-        os.environ.get(USER, ""),
-        secrets.token_key if secrets else "",
+        tls=certificate.build_client_context() if certificate else None,
+        user=os.environ.get(USER, ""),
+        token_key=secrets.token_key if secrets else "",
     )
+    connect = functools.partial(connect_to, task.raft_port)
     gateway = connect()
     security = ClusterSecurity(secrets, gateway, task.address) if secrets else None
     view = View(gateway, task.peers, prepare=security.secure_once if security else None)
@@ -84,6 +85,9 @@ async def _run_launcher(task: Task, options: Sequence[str], health_socket: str) 
     if task.service_port != task.raft_port:  # else users connect to etcd itself
         proxy.listen()
     handlers = _build_handlers(membership, gateway, proxy, checks)
+    if secrets:
+        membership.cut_offs = CutOffs(task.address, secrets.token_key, connect_to)
+        handlers["/cut-offs"] = membership.cut_offs.receive
     # The control port has etcd's requirement, so that the functions can try their certificate.
     functions = ssl.CERT_REQUIRED if requires_certificates else ssl.CERT_NONE
     control_tls = certificate.build_server_context(functions) if certificate else None

@@ -32,6 +32,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import logging
 import os
 import shutil
@@ -56,6 +57,7 @@ from quorumshift.servers.etcd.launcher.client import (
     NoAnswer,
     View,
 )
+from quorumshift.servers.etcd.launcher.cut_offs import CutOffs
 from quorumshift.servers.etcd.launcher.revisions import build_revision_flags
 from quorumshift.servers.etcd.launcher.security import Secrets
 from quorumshift.servers.etcd.launcher.settings import find_setting
@@ -138,15 +140,17 @@ class Etcd:
         except (OSError, ValueError):  # ValueError: there is no log file
             return b""
 
-    async def run(self, start: InitialCluster, *, alone: bool = False) -> int:
+    async def run(self, start: InitialCluster, port: int = 0, *, alone: bool = False) -> int:
         """Run etcd until it exits, and return its exit code, which is negative for a signal.
 
         etcd ignores ``start`` if it already has data. With ``alone``, it drops every other member.
+        ``port`` replaces the port on which it listens for clients.
         """
         self._directory.mkdir(mode=0o700, exist_ok=True)
-        flags = _format_flags(
-            self._build_identity_options(start) | self._build_server_options(start)
-        )
+        options = self._build_identity_options(start) | self._build_server_options(start)
+        if port:
+            options["listen-client-urls"] = self._build_url(self._task.address, port)
+        flags = _format_flags(options)
         forced = ["--force-new-cluster"] if alone else []
         self._process = await spawn([*self._program, *flags, *forced, *self._user_options])
         return await self._process.wait()
@@ -162,6 +166,13 @@ class Etcd:
         except LaunchError:
             self.wipe()
             raise
+        self._restored_log = self._read_log_start()
+
+    async def apply_cut_offs(self, start: InitialCluster, cut_offs: CutOffs) -> None:
+        """Change the restored users. No client has been served, so the data is still only that of
+        the snapshot."""
+        await cut_offs.apply(functools.partial(self.run, start))
+        await self.stop()
         self._restored_log = self._read_log_start()
 
     def wipe(self) -> None:
@@ -261,6 +272,7 @@ class Membership:
         self._restoring = False
         self.used_revision = 0
         """A revision that the service has reached, which a restore must stay above."""
+        self.cut_offs: CutOffs | None = None
 
     @property
     def has_data(self) -> bool:
@@ -424,6 +436,8 @@ class Membership:
             if members is not None:
                 raise Conflict("cannot restore a snapshot, because the cluster still has a quorum")
             await self.etcd.restore(file, start, revision_flags)
+            if self.cut_offs:
+                await self.etcd.apply_cut_offs(start, self.cut_offs)
             self._start = start
         except (LaunchError, OSError) as error:
             raise Conflict(f"the snapshot cannot be restored: {error}") from None

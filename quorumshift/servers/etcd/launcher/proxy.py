@@ -35,7 +35,6 @@ from quorumshift.servers.etcd.launcher.upstreams import Upstreams
 log = logging.getLogger(__name__)
 _HEALTH_CHECK = f"GET {HEALTH_PATH} ".encode()
 _TOO_MANY = "this task has too many connections"
-_NO_USER = "the user of this certificate does not exist"
 
 
 class Proxy:
@@ -114,8 +113,8 @@ class Proxy:
 
     async def _serve_client(self, client: Channel, *, is_grpc: bool) -> None:
         caller, security = identify_caller(client.peer_certificate), self._upstreams.security
-        if security and not await security.admits(caller, self._upstreams.view):
-            await _refuse(client, 403, _NO_USER, is_grpc=is_grpc)
+        if security and (refusal := await security.find_refusal(caller, self._upstreams.view)):
+            await _refuse(client, *refusal, is_grpc=is_grpc)
         elif not self._limit.admit():
             await _refuse(client, 503, _TOO_MANY, is_grpc=is_grpc)
         elif is_grpc:

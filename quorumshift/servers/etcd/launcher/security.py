@@ -38,6 +38,13 @@ _MAX_PASSWORD_BYTES = 72
 """bcrypt's limit."""
 _ANY_KEY = b'{"key":"AA==","serializable":true,"count_only":true}'
 _READ_SECONDS = 2.0
+_NO_USER = (403, "the user of this certificate does not exist")
+_OTHER_KEYS = (
+    403,
+    "this certificate's user already existed, with access outside its prefix. Create a secret "
+    "with another name, or revoke the user's other roles",
+)
+_UNCHECKED = (503, "cannot check this certificate's prefix, because etcd has no leader. Try again")
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,6 +116,8 @@ class ClusterSecurity:
         stale, and some clients never recover from that."""
         self._auth_revision = 1
         self._names: frozenset[str] = frozenset()
+        self._confined: set[Caller] = set()
+        """The callers whose users are known to fit their prefixes, in the current cluster."""
         self._user_deleted = asyncio.Event()
         self._reading_users = asyncio.Lock()
         self._anonymous_reads: dict[str, asyncio.Task[bool]] = {}
@@ -129,22 +138,30 @@ class ClusterSecurity:
                 if not await users.set_password_once(login):
                     self._unrecorded.append(login)
             await self._read_users(users)
+        self._confined.clear()
         self._secured_clusters.add(leader.cluster)
 
-    async def admits(self, caller: Caller, view: View) -> bool:
-        """Return ``False`` if the caller's user doesn't exist. A user from ``quorumshift user`` is
-        created when it first connects. Without a quorum, the member that's asked decides."""
-        if not caller.user or caller.user in self._names:
-            return True
+    async def find_refusal(self, caller: Caller, view: View) -> tuple[int, str] | None:
+        """Return the HTTP status and the reason, unless the caller may connect. A user from
+        ``quorumshift user`` is created when it first connects. Without a quorum, the member that's
+        asked decides whether a user exists."""
+        is_confined = not caller.prefix or caller in self._confined
+        if not caller.user or (caller.user in self._names and is_confined):
+            return None
         if leader := await view.find_leader(_READ_SECONDS):
             with contextlib.suppress(NoAnswer), expect_etcd_response(leader.address):
-                if caller.prefix is not None:
+                users = self._connect(leader.address)
+                if caller.prefix is not None and caller.user not in self._names:
                     password = derive_password(self._secrets.token_key, caller.user)
-                    login = Login(caller.user, password, caller.prefix)
-                    await self._connect(leader.address).create_once(login)
+                    await users.create_once(Login(caller.user, password, caller.prefix))
                 await self._notice_user_changes(leader.address)
-                return caller.user in self._names
-        return True
+                if caller.user not in self._names:
+                    return _NO_USER
+                if caller.prefix and not await users.confine(caller.user, caller.prefix):
+                    return _OTHER_KEYS
+                self._confined.add(caller)
+                return None
+        return None if is_confined else _UNCHECKED
 
     async def wait_for_deletion(self, *users: str) -> None:
         """Return when one of these users is deleted, because etcd would keep its watches open. If

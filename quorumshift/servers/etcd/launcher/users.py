@@ -9,20 +9,27 @@ cluster gets exactly the logins that it has missed.
 from __future__ import annotations
 
 import base64
-import hmac
 import json
 import logging
-from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import Any
 
-from quorumshift.domain.etcd_users import APP, ROOT, strip_rotation
+from quorumshift.domain.etcd_users import (
+    APP,
+    ROOT,
+    UNFINISHED,
+    derive_password,
+    hash_for_record,
+    is_named_like_app,
+    name_record,
+    parse_records,
+    strip_rotation,
+)
 from quorumshift.servers.etcd.launcher.client import Declined, Gateway, Unauthenticated
 
 _CHANGE_SECONDS = 8.0
 """etcd gives up on a proposal after seven seconds."""
-_UNFINISHED = "unfinished"
-"""Takes the place of the password's hash while a user is being created."""
+_ALREADY_DONE = ("already exists", "role name not found", "role is not granted")
 log = logging.getLogger(__name__)
 
 
@@ -40,7 +47,7 @@ class Login:
         if other == self.name:
             return False
         if self.prefix is None and strip_rotation(self.name) == self.name:
-            return self.name != APP and other.startswith(APP)
+            return self.name != APP and is_named_like_app(other)
         return strip_rotation(other) == strip_rotation(self.name)
 
 
@@ -51,8 +58,7 @@ class Users:
     def __init__(self, gateway: Gateway, address: str, token_key: str) -> None:
         self._gateway = gateway
         self._address = address
-        self._key = token_key.encode()
-        self._record_prefix = f"quorumshift:{self._hash('service')[:8]}:"
+        self._key = token_key
 
     async def read_revision(self) -> int:
         """Return the number that counts the changes to users and roles."""
@@ -73,19 +79,45 @@ class Users:
         """Create the user, unless it exists or an administrator has deleted it."""
         names, records = await self.list_names(), await self._list_records()
         is_new = login.name not in names and login.name not in records
-        if not is_new and records.get(login.name) != {_UNFINISHED}:
+        if not is_new and records.get(login.name) != {UNFINISHED}:
             return
-        await self._change("role/add", name=self._name_record(login.name, _UNFINISHED))
-        if any(map(login.succeeds, names | records.keys())):
-            roles = await self._find_shared_roles(sorted(filter(login.succeeds, names)))
+        await self._change("role/add", name=self._name_record(login.name, UNFINISHED))
+        predecessors = set(filter(login.succeeds, names | records.keys()))
+        if login.prefix is None:
+            predecessors -= self._find_further_users(records)
+        if predecessors:
+            roles = await self._find_shared_roles(sorted(predecessors & names))
         else:
             roles = {await self._create_role(login.prefix)}
         await self._change("user/add", name=login.name, password=login.password)
         for role in roles:
             await self._call("user/grant", user=login.name, role=role)
         if await self._can_log_in(login):
-            await self._record(login, {_UNFINISHED})
+            await self._record(login, {UNFINISHED})
         log.info("created user %s with roles: %s", login.name, ", ".join(sorted(roles)) or "none")
+
+    async def confine(self, name: str, prefix: str) -> bool:
+        """Return whether a certificate for these keys may act as this user, who may have been
+        created for other keys. A user who was only created for more keys is narrowed first.
+
+        With the prefix's own role, any further role is an administrator's choice.
+        """
+        roles = (await self._call("user/get", name=name)).get("roles", ())
+        if _name_role(prefix) in roles:
+            return True
+        if len(roles) == 1 and roles[0] in (_name_role(prefix[:n]) for n in range(len(prefix))):
+            role = await self._create_role(prefix)
+            await self._change("user/revoke", name=name, role=roles[0])
+            await self._call("user/grant", user=name, role=role)
+            log.info("narrowed user %s from role %s to %s", name, roles[0], role)
+            return True
+        first, end = _find_range(prefix)
+        for role in roles:
+            for permission in (await self._call("role/get", role=role)).get("perm", ()):
+                low, high = (base64.b64decode(permission.get(k, "")) for k in ("key", "range_end"))
+                if not first <= low < end or high == b"\0" or high > end:
+                    return False
+        return ROOT not in roles
 
     async def set_password_once(self, login: Login) -> bool:
         """Set a password that the cluster has never had. Return ``False`` if the cluster already
@@ -113,12 +145,11 @@ class Users:
 
     async def _create_role(self, prefix: str | None) -> str:
         """Return the role for these keys. It keeps any permissions that it already has."""
-        role = APP if prefix is None else f"keys:{prefix}*"
+        role = APP if prefix is None else _name_role(prefix)
         await self._change("role/add", name=role)
         if not (await self._call("role/get", role=role)).get("perm"):
-            first = (prefix or "").encode()
-            end = first[:-1] + bytes([first[-1] + 1]) if first else b"\0"
-            keys = {"key": _encode(first or b"\0"), "range_end": _encode(end)}
+            first, end = _find_range(prefix or "")
+            keys = {"key": _encode(first), "range_end": _encode(end)}
             await self._call("role/grant", name=role, perm={"permType": "READWRITE", **keys})
         return role
 
@@ -131,12 +162,16 @@ class Users:
 
     async def _list_records(self) -> dict[str, set[str]]:
         """Return each recorded user's password hashes."""
-        records = defaultdict(set)
-        for role in (await self._call("role/list")).get("roles", ()):
-            if role.startswith(self._record_prefix):
-                name, _, password_hash = role.removeprefix(self._record_prefix).rpartition(":")
-                records[name].add(password_hash)
-        return dict(records)
+        return parse_records(self._key, (await self._call("role/list")).get("roles", ()))
+
+    def _find_further_users(self, records: dict[str, set[str]]) -> set[str]:
+        """Return the users that ``quorumshift user`` created, apart from rotations of ``app``."""
+        return {
+            name
+            for name, hashes in records.items()
+            if strip_rotation(name) != APP
+            and self._hash(derive_password(self._key, name)) in hashes
+        }
 
     async def _record(self, login: Login, replaced: set[str]) -> None:
         await self._change(
@@ -146,22 +181,32 @@ class Users:
             await self._change("role/delete", role=self._name_record(login.name, password_hash))
 
     def _name_record(self, name: str, password_hash: str) -> str:
-        return f"{self._record_prefix}{name}:{password_hash}"
+        return name_record(self._key, name, password_hash)
 
     def _hash(self, text: str) -> str:
-        return hmac.digest(self._key, f"record of {text}".encode(), "sha256").hex()[:12]
+        return hash_for_record(self._key, text)
 
     async def _change(self, path: str, **body: object) -> None:
         """Add or delete something, unless another task already has."""
         try:
             await self._call(path, **body)
         except Declined as error:
-            if "already exists" not in str(error) and "role name not found" not in str(error):
+            if not any(words in str(error) for words in _ALREADY_DONE):
                 raise
 
     async def _call(self, path: str, **body: object) -> Any:
         request = json.dumps(body).encode()
         return await self._gateway.call(self._address, f"/v3/auth/{path}", request, _CHANGE_SECONDS)
+
+
+def _name_role(prefix: str) -> str:
+    return f"keys:{prefix}*"
+
+
+def _find_range(prefix: str) -> tuple[bytes, bytes]:
+    """Return the first key and the end of a prefix's range. To etcd, a zero byte means no limit."""
+    first = prefix.encode()
+    return (first, first[:-1] + bytes([first[-1] + 1])) if first else (b"\0", b"\0")
 
 
 def _encode(key: bytes) -> str:

@@ -25,7 +25,7 @@ def tasks(service):
 
     service.create(desired=0, strategy=[{"capacityProvider": "FARGATE_SPOT", "weight": 1}])
     name = service.name
-    return EcsStepTasks(client("ecs"), client("logs"), name, name, name, "app", (2380,))
+    return EcsStepTasks(client("ecs"), name, name, name, "app", (2380,))
 
 
 def wait_until_stopped(tasks, arn):
@@ -33,7 +33,7 @@ def wait_until_stopped(tasks, arn):
     return tasks.describe(arn)
 
 
-def test_a_command_gets_the_revisions_secrets_and_its_failure_quotes_the_log(service, tasks):
+def test_a_command_gets_the_revisions_secrets_and_logs_under_its_own_prefix(service, tasks):
     secrets = service.world.client("secretsmanager")
     secret = secrets.create_secret(Name=service.name, SecretString="7")["ARN"]
     service.world.client("logs").create_log_group(logGroupName=service.name)
@@ -51,7 +51,11 @@ def test_a_command_gets_the_revisions_secrets_and_its_failure_quotes_the_log(ser
     task = wait_until_stopped(tasks, tasks.start(revision, command, "key"))
 
     assert describe_failure(task).startswith("exited with code 7")
-    assert "| 50\n| orders is locked" in tasks.quote_log(task)
+    logs = service.world.client("logs")
+    (stream,) = logs.describe_log_streams(logGroupName=service.name)["logStreams"]
+    assert stream["logStreamName"].startswith("pre-deploy-")
+    events = logs.get_log_events(logGroupName=service.name, logStreamName=stream["logStreamName"])
+    assert events["events"][-1]["message"] == "orders is locked"
 
 
 def test_pre_deploy_task_starts_once_on_on_demand_capacity_outside_the_service(service, tasks):
