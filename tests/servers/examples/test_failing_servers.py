@@ -148,18 +148,19 @@ def add_memory(account, terminal):
     service = install(account, terminal)
     service.put("first")
     for number in range(512):
-        if not try_put(service, f"large-{number}", "x" * 2**20):
+        if not try_put(service, f"large-{number}", "x" * 10**6):
             break
     service.wait_for_alert("filled the memory.*raise service.memory.*install --apply-settings")
     assert service.get("first") == "paid"
     terminal.edit_configuration({"service.memory": 1024})
     terminal.run("quorumshift install --apply-settings --yes")
     service.put("second")
-    assert (service.get("first"), len(service.get(f"large-{number - 1}"))) == ("paid", 2**20)
+    assert (service.get("first"), len(service.get(f"large-{number - 1}"))) == ("paid", 10**6)
 
 
 def update_the_package(account, terminal):
-    """Version 1 has the package of 0.12.0."""
+    """Version 1 has the package of 0.12.0, which can't test-restore a snapshot."""
+    terminal.edit_configuration({"raft.checksums": False})
     service = install(account, terminal)
     service.put("first")
     with service.writing():
