@@ -99,9 +99,10 @@ class _Generator(GenerateJsonSchema):
                 properties |= part["properties"]
                 required += part["required"] if is_required else []
                 continue
+            text = value.get("description") or paragraphs.get(field.name)
             if field.metadata.get("optional") and field.default is None:
                 value = _without_null(value)  # the key is left out instead
-            if text := value.get("description") or paragraphs.get(field.name):
+            if text:
                 value = {**value, "description": _to_plain_text(text)}
             properties[key_of(field)] = value
             required += [key_of(field)] if is_required else []

@@ -16,8 +16,10 @@ from tests.adapters.aws.api import make_client_error
     "error", [make_client_error("AccessDeniedException"), Transient("no reply")]
 )
 def test_the_report_notes_an_unreadable_task_log_and_keeps_the_stop_reason(
-    error: Exception,
+    error: Exception, monkeypatch
 ) -> None:
+    monkeypatch.setattr(report, "is_operators_terminal", lambda: True)
+
     def task_logs(revision: str) -> Any:
         raise error
 

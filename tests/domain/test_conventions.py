@@ -90,6 +90,7 @@ ALLOWED_NON_EMPTY_DEFAULTS: dict[str, Any] = {
     "Problem.locks_green": True,
     "DeploymentRecord.status": "running",
     "MemberStatus.capabilities": "full",
+    "ScheduledSnapshots.logs_every_write": True,  # a use case's setting, which is never stored
     "ServiceTasks.may_retire": True,
     "Request.when_busy": "fail",
     "Verification.decision": "proceed",  # earlier releases stored no other verdict

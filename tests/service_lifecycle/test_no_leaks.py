@@ -20,7 +20,11 @@ from tests.service_lifecycle.test_secure_default import collect_published_text, 
 
 MARK = "marked-password"
 BROKEN = 1
-MIGRATION = {"name": "migrate", "when": "pre-deploy", "command": ["sh", "-c", "echo $DB; exit 7"]}
+MIGRATION = {
+    "name": "migrate",
+    "when": "pre-deploy",
+    "command": ["/bin/sh", "-c", "echo $DB; exit 7"],
+}
 
 
 @pytest.mark.slow

@@ -70,6 +70,7 @@ def add_verify(command: Any) -> None:
 
 def _verify(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.domain.cluster.health import Decision
+    from quorumshift.domain.cluster.server_problems import list_halted
     from quorumshift.report.model.status import Verification
     from quorumshift.report.read.modes import choose_status_reader
     from quorumshift.report.render.status import format_verification
@@ -97,6 +98,7 @@ def _verify(service: Service, options: argparse.Namespace) -> int:
             _read_node_names(live, last.cluster),
             held=bool(last.busy and live.find_hold()),
             repair=choose_status_reader(live).recommend_repair(live, last.cluster),
+            is_halted=bool(list_halted(last.cluster)),
         )
 
     put(options.output, verification, format_text)

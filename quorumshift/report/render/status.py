@@ -38,14 +38,22 @@ _APPROVAL = "waiting for `quorumshift approve` or `quorumshift reject`"
 
 
 def format_verification(
-    verification: Verification, names: Mapping[str, str], *, held: bool = False, repair: str = ""
+    verification: Verification,
+    names: Mapping[str, str],
+    *,
+    held: bool = False,
+    repair: str = "",
+    is_halted: bool = False,
 ) -> str:
     """Format ``quorumshift verify``. ``names`` maps addresses to node names, and the ``repair``
     advice is shown unless a deployment is in progress or ``held``."""
     verdict, deployment = verification.verdict, verification.busy
     sentence = replace_addresses_with_names(verdict.sentence, names)
     cluster = replace_addresses_with_names(format_cluster_line(verdict.evidence), names)
-    lines = wrap_with_prefix(f"{_VERDICT_HEADINGS[verdict.decision]}: ", sentence)
+    heading = _VERDICT_HEADINGS[verdict.decision]
+    if is_halted and verdict.decision is Decision.PROCEED:
+        heading = "Halted, but you can deploy a fix"
+    lines = wrap_with_prefix(f"{heading}: ", sentence)
     lines += wrap_with_prefix("  cluster    ", cluster)
     if held:
         text = f"{deployment} is held. Run `quorumshift status` for next steps"

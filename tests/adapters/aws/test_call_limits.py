@@ -197,7 +197,7 @@ def test_every_mutating_operation_is_listed_as_safe_to_retry_or_non_retryable() 
         name
         for name in find_called_methods()
         if name in known and not name.startswith(READ_PREFIXES)
-    }
+    } - {"subscribe", "unsubscribe"}  # the NATS client's methods, and not SNS's
     once = {name for name in changes if known[name] in NON_RETRYABLE_OPERATIONS}
     assert changes - once == SAFE_TO_RETRY.keys()
     assert {known[name] for name in once} == NON_RETRYABLE_OPERATIONS

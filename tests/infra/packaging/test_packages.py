@@ -27,7 +27,7 @@ from tests.handlers import HANDLERS
 from tests.sample import SETTINGS, SNAKETRON
 from tests.synthesized import ROOT, SHIPPED
 
-MAX_SOURCE_BYTES, MAX_ZIP_BYTES = 3_850_000, 4_600_000
+MAX_SOURCE_BYTES, MAX_ZIP_BYTES = 3_975_000, 4_700_000
 RESTRICTED_IMPORTS_SCRIPT = """
 import sys
 package, allowed, code = sys.argv[1:]

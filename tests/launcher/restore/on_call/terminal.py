@@ -165,6 +165,7 @@ class Terminal:
         return SimpleNamespace(
             **shared,
             options=options,
+            written=None,
             live=live,
             why_other_release=lambda: "",
             why_no_guard=lambda: "",
