@@ -7,6 +7,7 @@ the checksums of what ``raft vendor`` wrote. A folder that was copied by hand ha
 
 import hashlib
 import json
+import re
 from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -27,6 +28,9 @@ from quorumshift.files import read_json
 
 RECORD = "vendored.json"
 RELEASED = Path(__file__).with_name("released_packages.json")
+_GO_REQUIREMENT = re.compile(
+    r"^[ \t]*(?:require )?(\S+) (v?\d+\.\S+)[ \t]*(// indirect)?(?!.*=>)", re.MULTILINE
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +60,31 @@ def vendor(project: Path, language: str | None) -> Update:
             "command again"
         ) from None
     return update
+
+
+def list_outdated_go_requirements(folder: Path) -> list[str]:
+    """Return the arguments for ``go get`` that a copy in ``folder`` needs to compile. ``go mod
+    tidy`` never raises a module's Go version, or that of a library that it already uses."""
+    files = (parent / "go.mod" for parent in folder.resolve().parents)
+    own = next((file for file in files if file.is_file()), None)
+    if own is None:
+        return []
+    used = _read_go_requirements(own, with_indirect=True)
+    needed = _read_go_requirements(get_shipped("go").folder.with_name("go.mod"))
+    return [
+        f"{name}@{version}"
+        for name, version in needed.items()
+        if _parse_go_version(used.get(name, "0")) < _parse_go_version(version)
+    ]
+
+
+def _read_go_requirements(file: Path, *, with_indirect: bool = False) -> dict[str, str]:
+    found = _GO_REQUIREMENT.findall(file.read_text(encoding="utf-8", errors="replace"))
+    return {name: version for name, version, indirect in found if with_indirect or not indirect}
+
+
+def _parse_go_version(version: str) -> list[int]:
+    return [*map(int, re.findall(r"\d+", version)), 0, 0][:3]
 
 
 def _plan(project: Path, language: str | None) -> Update:

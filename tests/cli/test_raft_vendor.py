@@ -21,6 +21,17 @@ GO_0_13 = {
     "log.go": "// log\n",
 }
 GO_0_14 = {"run.go": "package quorumshift\n// newer\n", "version.go": 'const Version = "0.14.0"\n'}
+GO_MOD = """module example.com/node
+
+go 1.27.0
+
+require (
+\tx.io/raft v1.8.0
+\tx.io/bolt v1.5.1
+\tx.io/sync v0.25.0
+\tx.io/color v1.19.0 // indirect
+)
+"""
 RUST = {"Cargo.toml": 'name = "quorumshift"\nversion = "0.13.0"\n', "src/lib.rs": "// lib\n"}
 
 
@@ -49,6 +60,7 @@ def ship(tmp_path, monkeypatch):
     def ship(files):
         shutil.rmtree(examples / "hashicorp", ignore_errors=True)
         write(examples / "hashicorp" / COPY, files | {"run_test.go": ""})
+        write(examples / "hashicorp", {"go.mod": GO_MOD})
 
     ship(GO_0_13)
     write(examples / "openraft" / COPY, RUST | {"tests/unit.rs": "", "target/built.rs": ""})
@@ -75,6 +87,14 @@ def test_first_copy_is_in_the_projects_language_and_has_no_tests(vendor, project
     assert step in output
     assert "`git add quorumshift`" in output
     assert "already has version 0.13.0" in vendor()[1]
+
+
+def test_an_existing_go_module_is_told_to_raise_only_its_older_requirements(vendor):
+    own = "go 1.21\nrequire x.io/raft v1.7.0\nrequire (\n\tx.io/bolt v1.10.0 // indirect\n)\n"
+    write(Path(), {"go.mod": own})
+    assert "`go get go@1.27.0 x.io/raft@v1.8.0 x.io/sync@v0.25.0`" in vendor()[1]
+    write(Path("current"), {"go.mod": GO_MOD})
+    assert "go get" not in vendor("current")[1]
 
 
 @pytest.mark.parametrize("project_files", [(), ("go.mod", "Cargo.toml")])

@@ -3,7 +3,7 @@
 import argparse
 from pathlib import Path
 
-from quorumshift.adopt.vendoring import Update, vendor
+from quorumshift.adopt.vendoring import Update, list_outdated_go_requirements, vendor
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.output import print_wrapped
 from quorumshift.doctor.package_copies import get_shipped
@@ -33,6 +33,8 @@ def _describe(update: Update) -> list[str]:
     folder = quote_argument(str(copy.folder))
     if copy.language == "go":
         steps = ["import the package"] if update.is_new else []
+        if older := list_outdated_go_requirements(copy.folder):
+            steps.append(f"run `go get {' '.join(older)}`")
         steps.append("run `go mod tidy`")
     else:
         steps = [f"run `cargo add --path {folder}`"] if update.is_new else []
