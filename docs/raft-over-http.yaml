@@ -325,7 +325,7 @@ paths:
                   $ref: "#/components/schemas/Index"
                   description: >-
                     The index in `halted`. Leave out that command, and later ones with the same bytes, and apply the rest. A quorum doesn't
-                    prevent this, but refuse unless this node is halted there, no responding member has applied the entry, and this node's
+                    prevent this, but refuse unless this node is halted there, no responding member has applied the entry, even before a restart, and this node's
                     log has every write that the leader may still commit.
                 acceptDataLoss:
                   type: boolean

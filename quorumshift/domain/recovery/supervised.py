@@ -148,8 +148,9 @@ def plan_skip(cluster: ClusterObservation, policy: Policy) -> RecoveryPlan | Non
         "of its log. The other tasks will then join one at a time."
     )
     cost = (
-        f"The command in entry {entry}, and any later copies of it. None of the running nodes has "
-        "applied it. Every other acknowledged write is kept."
+        f"The command in entry {entry}, and any later copies of it. No member has it in its data, "
+        "but a version that was rolled back may have acknowledged it. Every other acknowledged "
+        "write is kept."
     )
     return RecoveryPlan(
         RecoveryDecision.RESTART,

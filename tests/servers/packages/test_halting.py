@@ -101,3 +101,23 @@ def test_voter_that_applied_the_command_takes_over_and_forbids_skipping_it(
     assert cluster.read_all(fixed) == {"order": "shipped", "poison": "1"}
     assert skip(cluster, leader, index) == 409
     assert skip(cluster, fixed, index) == 409
+
+
+def test_acknowledged_command_that_fails_only_in_a_replay_is_not_skipped(cluster: Cluster) -> None:
+    cluster.set_trait(Trait.FIXED, cluster.voters)
+    cluster.wait_for(
+        "the command",
+        lambda: cluster.call(cluster.find_leader(), "POST", "/poison/panic")[0] == 200,
+    )
+    cluster.assert_same_data(cluster.voters)
+    cluster.set_trait(Trait.FIXED, cluster.voters, on=False)
+    cluster.crash_and_wait(*cluster.voters)
+    halted, *_ = cluster.wait_for_field("halted", cluster.voters)
+    cluster.wait_for_field("leader", cluster.voters)
+
+    assert skip(cluster, cluster.find_leader(), halted["index"]) == 409
+
+    green = cluster.boot_spares()
+    cluster.set_trait(Trait.FIXED, green)
+    cluster.hand_over(cluster.voters, green)
+    assert cluster.read_all(green[0]) == {"order": "paid", "poison": "1"}

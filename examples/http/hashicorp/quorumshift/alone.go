@@ -126,9 +126,13 @@ func (n *node) checkLoneRestart(request restartRequest) error {
 // checkSkip makes sure that leaving out the halting entry loses nothing that was or will be acknowledged.
 func checkSkip(own report, peers []report) error {
 	leaderResponds := own.Leader == "" || own.leads()
-	for _, peer := range peers {
+	for _, peer := range append(peers, own) {
 		switch {
-		case peer.History != own.History || peer.ID == own.ID:
+		case peer.History != own.History:
+			continue
+		case peer.Halted == own.Halted && peer.Executed >= own.Halted:
+			return conflict("%s applied entry %d before it restarted, so that write may have been acknowledged. Deploy a fix instead", peer.ID, own.Halted)
+		case peer.ID == own.ID:
 			continue
 		case peer.hasApplied(own.Halted):
 			return conflict("%s has applied entry %d. Replace the halted tasks instead", peer.ID, own.Halted)

@@ -32,6 +32,7 @@ const (
 // progress is the part of a state machine's position that survives a crash. All fields are log indexes.
 type progress struct {
 	applied  atomic.Uint64
+	executed atomic.Uint64 // the last command that any server applied without failing
 	applying atomic.Uint64 // the entry that the service's Apply is working on
 	suspect  atomic.Uint64 // the entry during which a server last died
 	halted   atomic.Uint64 // the entry that can't be applied

@@ -53,6 +53,8 @@ func (m *machine) execute(entry *raft.Log) (result any) {
 		m.progress.halted.Store(entry.Index)
 		m.onDamage()
 		result = notApplied{}
+	} else if entry.Index > m.progress.executed.Load() {
+		m.progress.executed.Store(entry.Index)
 	}
 	m.progress.applying.Store(0)
 	return result

@@ -57,6 +57,7 @@ type report struct {
 	LastIndex  uint64    `json:"lastIndex,omitzero"`
 	LastTerm   uint64    `json:"lastTerm,omitzero"`
 	Halted     uint64    `json:"halted,omitzero"`
+	Executed   uint64    `json:"executed,omitzero"` // at or after Halted if only a replay has failed
 	Paused     bool      `json:"paused,omitzero"`
 	Stuck      bool      `json:"stuck,omitzero"`
 	Recovering bool      `json:"recovering,omitzero"` // retired, or receiving a snapshot to restore
@@ -82,6 +83,9 @@ func (n *node) report() report {
 		r.LastIndex, r.LastTerm = m.lastEntry()
 	} else if data := n.dormant.Load(); data != nil {
 		r.Applied.Index, r.Halted = data.machine.progress.applied.Load(), data.machine.haltedAt()
+	}
+	if data := n.data(); data != nil {
+		r.Executed = data.machine.progress.executed.Load()
 	}
 	return r
 }

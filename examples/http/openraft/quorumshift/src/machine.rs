@@ -118,6 +118,7 @@ impl<M: StateMachine> Replica<M> {
                 Ok(value) => output.value = Some(Box::new(value)),
                 Err(failure) => return Ok(Err(failure)),
             }
+            progress.mark_executed(entry.log_id.index)?;
         }
         advance(&mut self.position, entry);
         Ok(Ok(output))

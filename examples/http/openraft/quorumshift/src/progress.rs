@@ -1,8 +1,9 @@
 //! Records how far the state machine has come, and which command it's applying.
 //!
-//! The file has two numbers, which are overwritten in place. That's much cheaper than a transaction,
+//! The file has three numbers, which are overwritten in place. That's much cheaper than a transaction,
 //! and SIGKILL can't split a write within one page.
 
+use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use std::{fs::File, io, os::unix::fs::FileExt, path::Path};
 
 use crate::database::Deaths;
@@ -11,15 +12,29 @@ use crate::database::Deaths;
 const FATAL_DEATHS: u32 = 2;
 const COMMITTED: u64 = 0;
 const APPLYING: u64 = 8;
+const EXECUTED: u64 = 16;
 
-pub struct Progress(File);
+/// The file, and a copy of its number at `EXECUTED`.
+pub struct Progress(File, AtomicU64);
 
 impl Progress {
     pub fn open(path: &Path) -> io::Result<Self> {
         let file =
             File::options().read(true).write(true).create(true).truncate(false).open(path)?;
-        file.set_len(16)?;
-        Ok(Self(file))
+        file.set_len(24)?;
+        let progress = Self(file, AtomicU64::default());
+        progress.1.store(progress.read(EXECUTED)?, SeqCst);
+        Ok(progress)
+    }
+
+    /// Returns the last command that any server applied without failing.
+    pub fn last_executed(&self) -> Option<u64> {
+        self.1.load(SeqCst).checked_sub(1)
+    }
+
+    pub fn mark_executed(&self, index: u64) -> io::Result<()> {
+        let is_new = self.1.fetch_max(index + 1, SeqCst) <= index;
+        if is_new { self.0.write_all_at(&(index + 1).to_le_bytes(), EXECUTED) } else { Ok(()) }
     }
 
     /// Returns how many entries are known to be committed, counting from index 0.

@@ -114,6 +114,13 @@ pub fn require_skippable(
     if let Some(view) = ours().find(|view| view.may_have_applied(index)) {
         return Err(refuse(format!("{} has applied entry {index}, or may have", view.id)));
     }
+    if let Some(view) = ours().chain([own]).find(|view| view.executed >= Some(index)) {
+        return Err(refuse(format!(
+            "{} applied entry {index} before it restarted, so that write may have been \
+             acknowledged. Deploy a fix instead",
+            view.id
+        )));
+    }
     let leaders = ours().chain([own]).filter_map(|view| view.leader);
     for leader in leaders.filter(|leader| *leader != address) {
         let last = views.get(&leader).and_then(|view| view.last);
