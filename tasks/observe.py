@@ -79,7 +79,7 @@ def _flag_unmarked_upgrade(state: ClusterState, deployment: str) -> ClusterState
 
 
 def _flag_failed_server(state: ClusterState, deployment: str) -> ClusterState:
-    """Set ``veto`` if a green server has crashed or halted, and blue can take the votes back. Blue
+    """Set ``veto`` if a green server has failed or is full, and blue can take the votes back. Blue
     may stop before the pipeline's next poll."""
     if state.veto or state.stopped or not explain_failed_green_server(state.cluster):
         return state

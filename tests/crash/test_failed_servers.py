@@ -67,6 +67,17 @@ def test_a_failed_new_server_rolls_the_deployment_back(engine, monkeypatch, serv
     assert "`quorumshift logs " in told
 
 
+@pytest.mark.parametrize(
+    ("full", "ending"),
+    [(GREEN, ("RolledBack", {*BLUE})), ((*BLUE, *GREEN), ("Deployed", {*GREEN}))],
+    ids=["only the new tasks", "the old tasks too"],
+)
+def test_a_release_that_would_start_refusing_writes_is_rolled_back(
+    engine, monkeypatch, full, ending
+):
+    assert Supervised(engine, monkeypatch, dict.fromkeys(full, FULL)).ends() == ending
+
+
 def test_a_restart_does_not_fail_a_rollback(engine, monkeypatch):
     world = Supervised(engine, monkeypatch, dict.fromkeys(GREEN, RESTARTED))
     world.configure(tests_restores=True)

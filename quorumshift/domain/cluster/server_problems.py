@@ -1,7 +1,7 @@
 """Decides what a crashed, full, halted or stuck server means for deployments and backups, and what
 the operator should do about it. ``server_state`` defines the terms."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
 
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node
@@ -12,18 +12,35 @@ from quorumshift.domain.text import and_list, format_count
 _SETTINGS = {Shortage.MEMORY: "service.memory", Shortage.DISK: "service.disk_gib"}
 
 
-def explain_failed_server(new_nodes: Iterable[Node]) -> str:
+def explain_failed_server(new_nodes: Sequence[Node], cluster: ClusterObservation) -> str:
     """Return why one of a deployment's new tasks rules its version out, or an empty string."""
     for node in new_nodes:
         if node.task and (problem := _describe_failure(node)):
             task = arn_suffix(node.task)
             return f"the new task {task} ({node.address}) {problem}; see {_suggest_logs(node)}"
+    return _explain_new_shortage(new_nodes, cluster)
+
+
+def _explain_new_shortage(new_nodes: Sequence[Node], cluster: ClusterObservation) -> str:
+    """A full server passes every test that only reads. A learner may be full just while it loads
+    a snapshot, and a release that is as full as the old one makes nothing worse."""
+    new = {node.address for node in new_nodes}
+    old = [node for node in cluster.nodes if node.address not in new]
+    if any(node.server.full for node in old) or not any(node.report for node in old):
+        return ""
+    for node in cluster.voters:
+        if node.address in new and (shortage := node.server.full):
+            return (
+                f"the new task at {node.address} would refuse writes, because the data fills its "
+                f"{shortage}; raise {_SETTINGS[shortage]}"
+            )
     return ""
 
 
 def explain_failed_green_server(cluster: ClusterObservation) -> str:
     """See :func:`explain_failed_server`."""
-    return explain_failed_server(node for node in cluster.nodes if node.colour is Colour.GREEN)
+    green = [node for node in cluster.nodes if node.colour is Colour.GREEN]
+    return explain_failed_server(green, cluster)
 
 
 def _describe_failure(node: Node) -> str:

@@ -271,8 +271,8 @@ def find_version_fault(observation: DeploymentObservation) -> DeploymentAssessme
 
 
 def explain_server_fault(deployment: Deployment, cluster: ClusterObservation | None) -> str:
-    """Return why a green server that has crashed or halted fails the deployment, or an empty
-    string. It never fails a rollback, which may be the only way out of a worse version."""
+    """Return why a green server that has crashed, halted or filled up fails the deployment, or an
+    empty string. It never fails a rollback, which may be the only way out of a worse version."""
     # The metadata doesn't mark a rollback that accepts data loss as one.
     may_be_rollback = deployment.is_urgent and deployment.accepts_data_loss
     if cluster is None or deployment.is_rollback or deployment.ignores_alarms or may_be_rollback:
@@ -281,7 +281,7 @@ def explain_server_fault(deployment: Deployment, cluster: ClusterObservation | N
 
 
 def describe_failed_server(cause: str) -> DeploymentAssessment:
-    """Build the decision to stop for a new server that has crashed or halted."""
+    """Build the decision to stop for a new server that has crashed, halted or filled up."""
     advice = "Read that task's logs, then fix the cause and deploy again."
     return DeploymentAssessment(DeploymentDecision.DANGER, "VoterCrashed", cause, advice)
 

@@ -214,9 +214,10 @@ def _find_new_node_faults(
             cause = f"a new task{where} stopped after it {milestone}: {failure.reason}{code}"
             yield build_fault("VoterCrashed", cause, _READ_LOG)
     is_rollback = record.rolls_back or record.ignores_alarms_and_freeze
-    if not is_rollback and (why := explain_failed_server(new_nodes(observation, record, history))):
+    new = new_nodes(observation, record, history)
+    if not is_rollback and (why := explain_failed_server(new, analysis.observation)):
         yield describe_failed_server(why)
-    for node in new_nodes(observation, record, history):
+    for node in new:
         period = history.unhealthy_periods.get(str(node.task))
         if period and period.seconds >= analysis.policy.settle_deadline_seconds:
             why = analysis.health.complaints.get(node.address) or "is not following a leader"

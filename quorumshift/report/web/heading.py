@@ -42,7 +42,7 @@ SHORT_CAUSES = {
     "StoppedForAnother": "another deployment preempted this one",
     "TasksDoNotStart": "the new tasks kept exiting",
     "TwinsStarted": "two tasks started with the same member ID",
-    "VoterCrashed": "a new voter crashed",
+    "VoterCrashed": "a new voter crashed, halted or was full",
     "VoterUnhealthy": "a new voter became unhealthy",
     "DeploymentHeld": "the guard stopped replacing nodes",
     "TrafficAstray": "traffic isn't reaching the expected version",

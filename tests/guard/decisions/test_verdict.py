@@ -21,7 +21,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import MemberListSource, RaftRole
 from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
-from quorumshift.domain.cluster.server_state import ServerState
+from quorumshift.domain.cluster.server_state import ServerState, Shortage
 from quorumshift.domain.deployment.progress import Alarm, TaskFailure
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Phase, Rule
@@ -280,6 +280,12 @@ def test_firing_alarm_fails_the_deployment_unless_it_is_past_rollback():
     assert describe_fault() == ""
     assert describe_fault(ALARM).startswith("AlarmRang")
     assert describe_fault(ALARM, "new1 new1 new1", build_record(final=True)) == ""
+
+
+def test_a_full_new_voter_fails_the_deployment_unless_an_old_node_is_full_too():
+    full = {"server": ServerState(full=Shortage.MEMORY)}
+    assert "raise service.memory" in describe_fault(n2=full)
+    assert describe_fault(n0=full, n2=full) == ""
 
 
 @pytest.mark.parametrize("server", [ServerState(restarts=1), ServerState(halted_at=9)], ids=str)
