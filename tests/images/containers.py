@@ -21,6 +21,11 @@ def run_built_images(builder):
     def pull(world, reference):
         name, _, digest = reference.partition("@")
         repository, _, tag = name.rpartition("/")[2].partition(":")
+        ecr = world.client("ecr")
+        if tag and not digest:  # `install` adds a tag through ECR's API, unseen by the registry
+            with contextlib.suppress(ecr.exceptions.RepositoryNotFoundException):
+                found = ecr.batch_get_image(repositoryName=repository, imageIds=[{"imageTag": tag}])
+                digest = next((image["imageId"]["imageDigest"] for image in found["images"]), "")
         if not (digest := builder.read_digest(repository, digest or tag)):
             return pull_simulated(world, reference)
         entrypoint = builder.read_image(repository, digest)["config"]["Entrypoint"]
