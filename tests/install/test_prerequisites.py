@@ -113,6 +113,19 @@ def test_a_reinstall_builds_changed_files_and_keeps_the_old_image(miniature, bui
     assert "built from these files earlier" in miniature.refuse("install --dry-run", 0)
 
 
+def test_the_tag_stays_while_a_service_without_its_deployment_stack_runs_it(miniature, builder):
+    miniature.run(INSTALL)
+    old = read_digest(miniature, "v1")
+    stacks, name = miniature.client("cloudformation"), f"{miniature.name}-deployment"
+    stacks.update_termination_protection(StackName=name, EnableTerminationProtection=False)
+    stacks.delete_stack(StackName=name)
+    stacks.get_waiter("stack_delete_complete").wait(StackName=name, WaiterConfig={"Delay": 1})
+    miniature.file.with_name("Dockerfile").write_text("FROM unfinished\n")
+
+    assert "already running, so no image is built" in miniature.run(INSTALL)
+    assert (read_digest(miniature, "v1"), len(builder.uploads)) == (old, 1)
+
+
 def test_a_reinstall_refuses_an_image_that_a_deployment_had_replaced(miniature, builder):
     world, name = miniature.stage.world, miniature.name
     images.push(world, name, "v1", "old")

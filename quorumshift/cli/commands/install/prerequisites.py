@@ -40,7 +40,10 @@ class Prerequisites:
             is_new("github.repository", configuration.github.repository)
             and look_up(lambda: find_github_provider(iam)).absent
         )
-        self._image = StartingImage(installer.service) if self._creates_service else None
+        self._image: StartingImage | None = None
+        if self._creates_service:
+            stack = installer.stacks.describe(f"{installer.name}-service")
+            self._image = StartingImage(installer.service, is_running=bool(stack and stack.works))
 
     @property
     def tag_to_build(self) -> str:

@@ -29,10 +29,13 @@ _REVISIONS_TO_SEARCH = 20
 
 class StartingImage:
     """Compares ``service.image_tag`` in ECR with the local files. Raises ``InvalidRequest`` if the
-    service must not start with that image, and ``install`` can't replace it."""
+    service must not start with that image, and ``install`` can't replace it.
 
-    def __init__(self, service: Service) -> None:
-        self._service = service
+    ``is_running``: the ECS service exists already, and only its deployment stack is missing.
+    """
+
+    def __init__(self, service: Service, *, is_running: bool) -> None:
+        self._service, self._is_running = service, is_running
         self._configuration = configuration = service.configuration
         self._ecr = service.client("ecr")
         self._repository, self._tag = (
@@ -55,6 +58,8 @@ class StartingImage:
 
     def _decide(self) -> None:
         self._existing = self._describe({"imageTag": self._tag})
+        if self._existing and self._is_running:
+            return
         tags = self._existing.get("imageTags", ())
         builders = {match[1] for tag in tags if (match := _BUILT_TAG.fullmatch(tag))}
         if others := builders - {self._service.names.root}:
@@ -127,7 +132,10 @@ class StartingImage:
     def show(self) -> None:
         """Print where the image comes from, as part of the preview."""
         if not self.files:
-            tell(f"The service starts with the image {self._name} from ECR.")
+            if self._is_running:
+                tell("The service is already running, so no image is built.")
+            else:
+                tell(f"The service starts with the image {self._name} from ECR.")
             return
         if self.tag_to_build:
             others = sum(bool(entry.mode & 0o100000) for entry in self.files.entries.values()) - 1
