@@ -29,6 +29,7 @@ _NOT_COPIED = (
 )
 """The keys and tables that identify an environment, or record its history."""
 _TO_DO = (
+    "environment.tags",
     "service.environment",
     "service.secrets",
     "service.policies",

@@ -145,6 +145,7 @@ PRODUCTION_ONLY = {
     "service.secrets": {"JWT": "production"},
     "service.policies": ["arn:aws:iam::123456789012:policy/production"],
     "adopt.secrets": {"DB_URL": "production/db"},
+    "environment.tags": {"Environment": "production"},
 }
 MIGRATION = {"name": "migrate", "when": "pre-deploy", "command": ["migrate", "production"]}
 
@@ -159,7 +160,7 @@ def test_staging_copies_productions_settings_but_cannot_reach_its_resources(caps
     FILE.write_text(tomli_w.dumps({"format": 4, **tables}))
     init(".", "--environment", "staging", dockerfile="")
 
-    assert "to do: adapt service." in capsys.readouterr().err
+    assert re.search("to do: adapt .*service.policies", capsys.readouterr().err, re.DOTALL)
     file = Path("staging.toml")
     production, staging = load(FILE), load(file)
     assert "production" not in str(read_config_file(file).tables)
