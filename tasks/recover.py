@@ -40,15 +40,16 @@ def run_locked(
 ) -> dict[str, Any]:
     """Call ``run`` unless another recovery is running, and hold the lock if it changes the cluster.
 
-    The event's ``attempt`` identifies this invocation. If it crashes, the command sends that value
-    as ``release``, so that nobody has to wait for the lock to expire. With ``withoutLock``, an
-    unreachable table doesn't prevent the recovery. A plan never needs the table.
+    The event's ``attempt`` identifies the request. If the function crashes, the command sends that
+    value as ``release``, so that nobody has to wait for the lock to expire. With ``withoutLock``,
+    an unreachable table doesn't prevent the recovery. A plan never needs the table.
     """
     if "release" in event:
         lock.release(str(event["release"]))
         return {}
     makes_changes = bool(event.get("way") or event.get(UNINSTALL))
-    attempt = str(event.get("attempt") or uuid.uuid4())
+    # If the connection drops, the SDK repeats the event. That invocation mustn't release our lock.
+    attempt = f"{event.get('attempt', '')}/{uuid.uuid4()}"
     seconds_left = context.get_remaining_time_in_millis() / 1000
     try:
         refusal = lock.acquire(attempt, seconds_left) if makes_changes else lock.why_held()

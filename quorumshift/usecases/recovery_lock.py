@@ -18,7 +18,7 @@ _KEY = "recovery-lock"
 
 @dataclass(frozen=True, slots=True)
 class _Holder:
-    """``attempt`` identifies one invocation, and ``expires`` is its deadline in epoch seconds."""
+    """``attempt`` is ``REQUEST/INVOCATION``, and ``expires`` is its deadline in epoch seconds."""
 
     attempt: str = ""
     expires: float = 0.0
@@ -47,10 +47,11 @@ class RecoveryLock:
         return ""
 
     def release(self, attempt: str) -> None:
-        """Release the lock if this attempt holds it. A failure mustn't hide a recovery's result."""
+        """Release the lock if this attempt holds it, or given only a request, any of its
+        invocations. A failure mustn't hide a recovery's result."""
         try:
             item = self.table.get(_KEY)
-            if _parse(item).attempt == attempt:
+            if f"{_parse(item).attempt}/".startswith(f"{attempt}/"):
                 self.table.put(_KEY, "", over=item.serial)
         except Transient as error:
             logger.warning("could not release the recovery lock, so it will expire: %s", error)

@@ -51,6 +51,21 @@ def test_a_second_invocation_is_refused_until_the_first_has_ended(function, firs
     assert function.invoke(second) == RAN
 
 
+def test_an_invocation_that_the_sdk_repeats_leaves_the_first_ones_lock(function):
+    """The SDK sends the same event again if the connection drops during a recovery."""
+    event = RECOVER | {"attempt": "a1"}
+    replies = function.invoke(event, lambda: [function.invoke(one) for one in (event, RECOVER)])
+    assert [HELD in str(reply) for reply in replies] == [True, True]
+
+
+def test_a_command_releases_the_lock_that_its_crashed_invocation_took(function):
+    def crash():
+        function.invoke({"release": "a1"})
+        return function.invoke(RECOVER)
+
+    assert function.invoke(RECOVER | {"attempt": "a1"}, crash) == RAN
+
+
 def test_a_plan_does_not_block_a_recovery(function):
     assert function.invoke(PLAN, lambda: function.invoke(RECOVER)) == RAN
 
