@@ -48,6 +48,7 @@ def create_repository(folder):
         dockerfile.write("EXPOSE 11000\n")  # not the package's default
     github = GitHub(terminal, folder / "github")
     terminal.run("git add --all && git commit --quiet --message 'Add the server'")
+    (terminal.project / ".env").write_text("PASSWORD=made-up\n")
     return terminal, github
 
 
@@ -111,6 +112,7 @@ def main(folder):
         assert push.splitlines()[-1] in output
         throttled = new_account.throttle_first_calls(account)
         terminal.run(push)
+        assert not terminal.run("git ls-files .env")
         assert github.run_push(account.world).outputs["ending"] == "deployed"
         assert list_voters(account) == [2] * 3
 
