@@ -27,7 +27,9 @@ def account():
 def test_the_example_matches_what_init_writes_plus_an_email_address(example, account, tmp_path):
     draft = tmp_path / "quorumshift.toml"
     assert account.init(draft, "main/node-1,node-2,node-3")[0] == 0
-    assert load(example) == load(draft, {"notifications.email": "on-call@example.com"})
+    without_id = {"service.id": ""}  # it's random
+    expected = load(draft, without_id | {"notifications.email": "on-call@example.com"})
+    assert load(example, without_id) == expected
 
 
 def test_the_example_passes_doctor(example, account):
