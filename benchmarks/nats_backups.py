@@ -15,6 +15,7 @@ from awsstage.server import EmbeddedAws
 from benchmarks.page import Section, format_caption, format_table
 from benchmarks.restore.function import BUCKET, connect_to_s3
 from benchmarks.restore.run import run_function
+from quorumshift.servers.nats.loading import SETTLING_SECONDS
 from tests.launcher.tasks import launch_fleet
 from tests.servers.nats.backups import build_restore_arguments, lose_everything
 from tests.servers.nats.cluster import NatsBench, find_nats_binary
@@ -53,7 +54,7 @@ def _run_once(megabytes: int) -> dict[str, str]:
                 s3.get_object(Bucket=BUCKET, Key=saved["Key"])["Body"].iter_chunks(1 << 20)
             )
         lose_everything(bench)
-        time.sleep(60)  # as the restore steps say
+        time.sleep(SETTLING_SECONDS)  # or the duration would include the command's own wait
         began = time.monotonic()
         command = [
             Path(sys.executable).with_name("quorumshift"),

@@ -94,6 +94,23 @@ class NatsClient:
         replies = self.request(address, {f"{_SERVER}.{one}.ROUTEZ": {} for one in processes})
         return [str(reply.get("server", {}).get("name")) for reply in replies]
 
+    def read_copies(self, server: Server, title: str) -> list[Json] | None:
+        """Return the state of each copy of the stream ``ACCOUNT/STREAM``, or ``None`` unless
+        ``server`` is connected to all other members. Raises ``NoAnswerError``."""
+        processes = (server.process, *server.routes)
+        queries = {f"{_SERVER}.{one}.JSZ": _QUERIES["JSZ"] for one in processes}
+        statuses = [reply.get("data") or {} for reply in self.request(server.address, queries)]
+        members = [status for status in statuses if status.get("meta_cluster")]
+        if not 0 < server.size <= len(members):
+            return None
+        return [
+            stream["state"]
+            for status in members
+            for account in status.get("account_details") or ()
+            for stream in account.get("stream_detail") or ()
+            if f"{account['id']}/{stream['name']}" == title
+        ]
+
     def explain_login(self, account: str, error: Exception) -> str:
         """Say how to fix a refused login of an account's backup user."""
         return (
@@ -202,7 +219,8 @@ class NatsClient:
             if connection._server_info.get("tls_required") and not self.access.speaks_tls:
                 status = UnreachableReason(f"{address}: the server requires TLS", tls_at=address)
             if signed_in and isinstance(cause, TimeoutError):
-                status = UnreachableReason(f"{address}: request timed out after {seconds:g} s")
+                after = f" after {seconds:g} s" if limit.expired() else ""  # or had its own limit
+                status = UnreachableReason(f"{address}: request timed out{after}")
             mismatch = isinstance(cause, TimeoutError) or _is_plain_text(cause)
             other = self.access.speaks_tls and mismatch and not greeted
             raise NoAnswerError(status, other_handshake=other) from None

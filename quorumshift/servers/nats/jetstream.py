@@ -15,6 +15,8 @@ from quorumshift.servers.nats.replies import Json
 MANIFEST = "streams.json"
 """The last file in a snapshot's ZIP archive. It lists each account's streams, in the order in which
 they were saved."""
+OMITTED = "omitted.json"
+"""Lists the ``ACCOUNT/STREAM`` names that the server couldn't save, if there are any."""
 REPLY_SECONDS = 30.0
 
 

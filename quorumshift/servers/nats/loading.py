@@ -4,10 +4,12 @@ import asyncio
 import base64
 import contextlib
 import json
+import math
 import time
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from pathlib import Path
+from urllib.parse import quote_plus
 from zipfile import BadZipFile, ZipFile
 
 from nats import errors
@@ -19,25 +21,30 @@ from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.domain.snapshots.retention import DAY_SECONDS, format_snapshot_timestamp
 from quorumshift.servers.nats import jetstream
 from quorumshift.servers.nats.client import NatsClient, NoAnswerError
-from quorumshift.servers.nats.jetstream import MANIFEST, REPLY_SECONDS, ApiError, call
+from quorumshift.servers.nats.jetstream import MANIFEST, OMITTED, REPLY_SECONDS, ApiError, call
 from quorumshift.servers.nats.replies import Json, Server
 from quorumshift.servers.nats.restore_plan import (
     Action,
     build_loading_config,
     compute_last_sequence,
+    has_newer_message,
     plan_restore,
 )
-from quorumshift.servers.nats.snapshots import save_streams
+from quorumshift.servers.nats.snapshots import explain_omission, save_streams
 
 _CHUNK_BYTES = 1 << 18
 _LOAD_SECONDS = 900.0
 """Before 2.15, the server unpacks the whole stream before it acknowledges the last chunk."""
 _POLL_SECONDS = 0.2
+SETTLING_SECONDS = 60.0
+"""Once, 30 seconds after it has read its metadata, a server deletes the consumers that the cluster
+doesn't list (``checkForOrphans``). That includes those of a stream that it's still loading."""
+_MAX_SETTLING_WAITS = 5
 _REFUSALS = {
     Action.REFUSE: "{0} was NOT restored, because it has messages that the snapshot lacks. To save "
     "those to a file and replace them, add --overwrite {0}",
-    Action.OFFLINE: "{0} was NOT restored, because it exists but doesn't respond. If its restore "
-    "was interrupted, add --overwrite {0}, which deletes it. Otherwise, wait for its servers",
+    Action.OFFLINE: "{0} was NOT restored, because it exists but doesn't respond. Wait for its "
+    "servers and run this command again, or add --overwrite {0}, which deletes it",
     Action.POSTPONE: "{0} was NOT restored, because a stream that it copies from wasn't",
 }
 
@@ -63,15 +70,47 @@ class Loader:
             raise InvalidRequest(f"--overwrite: the snapshot has no ACCOUNT/STREAM {min(unknown)}")
         if not names:
             return ["This snapshot has no streams. `quorumshift snapshot` lists the earlier ones"]
-        (server,) = self.client.servers([self.address], {})  # also finds the right TLS handshake
-        if not isinstance(server, Server):
-            raise ObservationFailed(f"nothing was restored: {server.why}")
+        self._wait_until_settled()
         with ZipFile(self.file) as archive:
-            return [
+            problems = [
                 problem
                 for account, saved in manifest.items()
                 for problem in asyncio.run(self._connect_and_restore(archive, account, saved))
             ]
+            omitted = json.loads(archive.read(OMITTED)) if OMITTED in archive.namelist() else []
+        return problems + [
+            f"{title} was NOT restored, because the server couldn't back up a memory stream"
+            for title in omitted
+        ]
+
+    def _wait_until_settled(self) -> None:
+        for _ in range(_MAX_SETTLING_WAITS):
+            (server,) = self.client.servers([self.address], {})  # also finds the TLS handshake
+            if not isinstance(server, Server):
+                raise ObservationFailed(f"nothing was restored: {server.why}")
+            if server.newest_route_age >= SETTLING_SECONDS:
+                return
+            seconds = math.ceil(SETTLING_SECONDS - server.newest_route_age)
+            self.report(f"Waiting {seconds} s, because a new server can drop restored consumers.")
+            time.sleep(seconds)
+        raise ObservationFailed(
+            "nothing was restored: servers keep starting or reconnecting. Run this command again "
+            "once they're stable"
+        )
+
+    def _locate_marker(self, title: str) -> Path:
+        """Return the empty file that exists while this ``ACCOUNT/STREAM`` is being loaded."""
+        return self.file.with_name(f"{self.file.name}.{quote_plus(title)}.loading")
+
+    def _is_leftover(self, title: str, saved: Json) -> bool:
+        """Whether a stream that doesn't respond is only what an interrupted restore left behind.
+        The servers' reports alone don't prove that, because they omit a stream with unreadable
+        files."""
+        if not self._locate_marker(title).is_file():
+            return False
+        (server,) = self.client.servers([self.address], {})
+        copies = self.client.read_copies(server, title) if isinstance(server, Server) else None
+        return copies is not None and not any(has_newer_message(one, saved) for one in copies)
 
     async def _connect_and_restore(
         self, archive: ZipFile, account: str, saved: Mapping[str, Json]
@@ -92,6 +131,11 @@ class Loader:
     ) -> list[str]:
         live = await jetstream.list_streams(connection, skips_offline=True)
         chosen = [name for name in saved if f"{account}/{name}" in self.overwrite]
+        for name in saved.keys() & {name for name in live if not live[name]}:
+            if await asyncio.to_thread(
+                self._is_leftover, f"{account}/{name}", saved[name]["state"]
+            ):
+                chosen.append(name)
         plan = plan_restore(saved, live, chosen)
         replaced = {name: live[name] for name in plan if plan[name] is Action.OVERWRITE}
         if replaced := {name: stream for name, stream in replaced.items() if stream}:
@@ -108,7 +152,11 @@ class Loader:
                 problems.append(_REFUSALS[action].format(title))
                 continue
             if name in loaded:
+                with contextlib.suppress(OSError):  # the folder may be read-only
+                    self._locate_marker(title).touch()
                 await _load(connection, archive, title, saved[name])
+                with contextlib.suppress(OSError):
+                    self._locate_marker(title).unlink()
             if gap := await self._wait_until_whole(connection, saved[name]):
                 problems.append(
                     f"{title} is NOT completely restored: {gap}. Run this command again to keep "
@@ -133,9 +181,13 @@ class Loader:
             f"replaced-{account}-{format_snapshot_timestamp(time.time())}.db"
         )
         file.touch(0o600, exist_ok=False)
+        omitted: list[str] = []
         with ZipFile(file, "w") as archive:
-            saved = await save_streams(connection, archive, account, streams)
+            saved = await save_streams(connection, archive, account, streams, omitted)
             archive.writestr(MANIFEST, json.dumps({account: saved}))
+        if omitted:
+            file.unlink()
+            raise InvalidRequest(f"--overwrite: {explain_omission(omitted)}")
         self.report(f"Saved the streams that will be replaced to {file}. To undo, restore that.")
 
     async def _wait_until_whole(self, connection: Client, saved: Json) -> str:
@@ -236,7 +288,7 @@ async def _find_gap(connection: Client, saved: Json) -> str:
         if lag := _describe_lag(stream):
             return lag
         consumers = await jetstream.list_consumers(connection, name)
-    except (ApiError, errors.NoRespondersError) as error:
+    except (ApiError, errors.NoRespondersError, errors.TimeoutError) as error:
         return str(error)
     if (last := stream["state"]["last_seq"]) < compute_last_sequence(saved):
         return f"it ends at message {last} instead of {compute_last_sequence(saved)}"

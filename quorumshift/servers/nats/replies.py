@@ -1,6 +1,7 @@
 """Reads what a NATS server reports about itself (nats-server, ``server/monitor.go``)."""
 
 import hashlib
+import math
 import string
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -128,6 +129,8 @@ class Server:
     ``room``: its use of memory (key ``True``) and file storage (key ``False``).
     ``temporary``: whether it lacks a ``store_dir``, so that its files aren't on a volume.
     ``accounts``: the accounts that have JetStream, even if this server has none of their streams.
+    ``newest_route_age``: seconds since it last connected to another server. It and every server
+    that it's connected to have been running for at least that long.
     """
 
     address: str
@@ -149,6 +152,7 @@ class Server:
     temporary: bool = False
     store_dir: str = ""
     accounts: tuple[str, ...] = ()
+    newest_route_age: float = math.inf
 
     @property
     def raft_id(self) -> str:
@@ -197,7 +201,14 @@ def read_server(
         temporary=config.get("store_dir") == _DEFAULT_STORE,
         store_dir=str(config.get("store_dir", "")).removesuffix("/jetstream"),
         accounts=tuple(sorted(str(one["id"]) for one in data.get("account_details") or ())),
+        newest_route_age=min(_parse_route_ages(routez["data"]), default=math.inf),
     )
+
+
+def _parse_route_ages(routez: Json) -> Iterator[float]:
+    for route in routez.get("routes") or ():
+        age = datetime.fromisoformat(routez["now"]) - datetime.fromisoformat(route["start"])
+        yield age.total_seconds()
 
 
 def _parse_replicas(jsz: Json) -> Iterator[Replica]:

@@ -5,15 +5,11 @@ from quorumshift.servers.restore import SNAPSHOT_FILE, RestoreTarget
 
 
 def steps(target: RestoreTarget) -> list[ManualStep]:
-    """List the manual steps that load the snapshot's streams into a running cluster.
-
-    About 30 seconds after it starts, a server deletes the consumers that the cluster doesn't list
-    (``checkForOrphans``), which includes those of a stream that it's still loading.
-    """
+    """List the manual steps that load the snapshot's streams into a running cluster."""
     return [
         ManualStep(
             "Stop the applications that use NATS, and wait until `quorumshift status` shows that "
-            "the servers have had a leader for a minute (an empty cluster is fine)."
+            "the servers have a leader (an empty cluster is fine)."
         ),
         ManualStep(
             "On a host that can reach the servers, set NODE_IP to any server's IP address, and run "

@@ -74,6 +74,11 @@ def build_loading_config(saved: Json) -> Json:
     return {**config, "sources": [resume(source) for source in config["sources"]]}
 
 
+def has_newer_message(live: Json, saved: Json) -> bool:
+    """Compare two states of a stream."""
+    return bool(live["last_seq"]) and not _predates(live["last_ts"], saved)
+
+
 def _has_nothing_else(live: Json, saved: Json) -> bool:
     """Whether the stream has never had a message, or has only the start of the snapshot."""
     is_within = saved["first_seq"] <= live["first_seq"] and live["last_seq"] < saved["last_seq"]

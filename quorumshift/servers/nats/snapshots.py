@@ -1,7 +1,8 @@
 """Saves every account's streams and their consumers as one ZIP archive.
 
 ``ACCOUNT/STREAM/snapshot`` is what JetStream's snapshot API sent, and ``ACCOUNT/STREAM/updates``
-has the messages that may have replaced some of that meanwhile. The archive is whole or isn't saved.
+has the messages that may have replaced some of that meanwhile. The archive is whole or isn't saved,
+except that it only lists the memory streams that a server older than 2.15 can't save.
 """
 
 import asyncio
@@ -18,15 +19,20 @@ from nats.aio.client import Client
 from nats.js.api import ConsumerConfig, DeliverPolicy
 
 from quorumshift.domain.errors import SnapshotFailed, Transient
+from quorumshift.logs import logger
 from quorumshift.servers.nats import jetstream
 from quorumshift.servers.nats.client import NatsClient, NoAnswerError
 from quorumshift.servers.nats.config import MANUAL
-from quorumshift.servers.nats.jetstream import MANIFEST, REPLY_SECONDS, ApiError, call
+from quorumshift.servers.nats.jetstream import MANIFEST, OMITTED, REPLY_SECONDS, ApiError, call
 from quorumshift.servers.nats.replies import Json, Server
 from quorumshift.servers.snapshots import CHUNK_BYTES
 
 _SNAPSHOT_FAILED = 10064
 _END_STATUS = "204"
+
+
+class _UnsupportedStorageError(Exception):
+    """The server can't take a snapshot of a memory stream."""
 
 
 class StreamSnapshots:
@@ -58,13 +64,16 @@ class StreamSnapshots:
 
     async def _save(self, archive: ZipFile, server: Server, seconds: float) -> None:
         deadline = asyncio.get_running_loop().time() + seconds
-        manifest = {}
+        manifest: dict[str, dict[str, Json]] = {}
+        omitted: list[str] = []
         for account in server.accounts:
             left = deadline - asyncio.get_running_loop().time()
             try:
                 async with self._client.connected(server.address, left, account) as connection:
                     streams = await jetstream.list_streams(connection)
-                    manifest[account] = await save_streams(connection, archive, account, streams)
+                    manifest[account] = await save_streams(
+                        connection, archive, account, streams, omitted
+                    )
             except (NoAnswerError, ApiError) as error:
                 if isinstance(error, NoAnswerError) and any(error.status.denied):
                     raise SnapshotFailed(
@@ -73,13 +82,31 @@ class StreamSnapshots:
                 raise Transient(
                     f"no snapshot was saved: account {account}: {error}; try again"
                 ) from None
+        if omitted:
+            if not any(manifest.values()):  # an empty snapshot must not pass for a backup
+                raise SnapshotFailed(f"no snapshot was saved: {explain_omission(omitted)}")
+            logger.warning("The snapshot has only file streams: %s", explain_omission(omitted))
+            archive.writestr(OMITTED, json.dumps(omitted))
         archive.writestr(MANIFEST, json.dumps(manifest))
 
 
+def explain_omission(titles: list[str]) -> str:
+    """Say why these ``ACCOUNT/STREAM`` names weren't saved, and how to fix that."""
+    return (
+        f"this nats-server can't back up a memory stream ({', '.join(titles)}). Upgrade to 2.15, "
+        f"or use file storage ({MANUAL})"
+    )
+
+
 async def save_streams(
-    connection: Client, archive: ZipFile, account: str, streams: Mapping[str, Json]
+    connection: Client,
+    archive: ZipFile,
+    account: str,
+    streams: Mapping[str, Json],
+    omitted: list[str],
 ) -> dict[str, Json]:
-    """Add the streams to the archive, and return their entries for the manifest.
+    """Add the streams to the archive, and return their entries for the manifest. Append to
+    ``omitted`` those that the server has no way to save.
 
     A mirror or source is saved before its origin. If it were ahead after a restore, it would skip
     the new messages that reuse the sequence numbers that it has seen.
@@ -88,6 +115,8 @@ async def save_streams(
     for name in reversed(jetstream.sort_origins_first(streams)):
         try:
             saved[name] = await _save_stream(connection, archive, account, name)
+        except _UnsupportedStorageError:
+            omitted.append(f"{account}/{name}")
         except ApiError, errors.Error:
             if name in await jetstream.list_streams(connection):  # or else it was just deleted
                 raise
@@ -121,10 +150,7 @@ async def _download(connection: Client, name: str, file: IO[bytes]) -> Json:
         )
     except ApiError as error:
         if error.code == _SNAPSHOT_FAILED and "no impl" in str(error):
-            raise SnapshotFailed(
-                f"no snapshot was saved: this nats-server can't back up the memory stream {name}. "
-                f"Upgrade to 2.15, or use file storage ({MANUAL})"
-            ) from None
+            raise _UnsupportedStorageError from None
         raise
     count = 0
     while (chunk := await chunks.next_msg(REPLY_SECONDS)).data:

@@ -27,6 +27,8 @@ empty."""
 MOVES_CONSUMERS = (2, 15)
 """Before it, a consumer with one replica moves by an election that its new, empty copy can win
 (``jsClusteredStreamUpdateRequest``). 2.9.10 and 2.10.27 lost acknowledgements that way."""
+SAVES_MEMORY_STREAMS = (2, 15)
+"""The first version whose snapshot API supports memory storage."""
 _UNRELEASED = (2, 13)
 _OFFICIAL = re.compile(r"(?:.*/)?nats:([^@]+)")
 

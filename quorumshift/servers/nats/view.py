@@ -37,7 +37,12 @@ from quorumshift.servers.nats.placement import (
     predict_obstacles,
 )
 from quorumshift.servers.nats.replies import Peer, Replica, Server, derive_raft_id
-from quorumshift.servers.nats.versions import OLDEST, find_intermediate_version, is_too_old
+from quorumshift.servers.nats.versions import (
+    OLDEST,
+    SAVES_MEMORY_STREAMS,
+    find_intermediate_version,
+    is_too_old,
+)
 from quorumshift.servers.statuses import (
     UnreachableReason,
     describe_tls_problems,
@@ -255,7 +260,7 @@ def _explain_group_problem(copies: Mapping[str, Replica], max_lag: int) -> str:
 
 
 def _find_warnings(members: Sequence[Server], managed: bool) -> dict[str, str]:
-    """Warn about unreplicated groups and streams that can't move. Map each problem to its fix."""
+    """Warn about groups that are unreplicated, or can't be saved or moved. Map each to its fix."""
     warnings = {}
     # managed=True lists every unreplicated group, whatever the actual membership.
     unreplicated = {
@@ -267,6 +272,17 @@ def _find_warnings(members: Sequence[Server], managed: bool) -> dict[str, str]:
         warnings[problem] = (
             "configure three replicas. Without a volume, the data is lost if the task that hosts "
             "it crashes"
+        )
+    unsaved = {
+        replica.title
+        for server in members
+        for replica in server.replicas
+        if replica.in_memory and not replica.consumer and server.version < SAVES_MEMORY_STREAMS
+    }
+    if unsaved:
+        titles = and_list(_truncate_list(sorted(unsaved), "{} more"))
+        warnings[f"no snapshot can include {titles}"] = (
+            "if you need a backup of a memory stream, upgrade to 2.15. Otherwise, use file storage"
         )
     obstacles = (
         obstacle

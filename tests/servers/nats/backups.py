@@ -2,8 +2,10 @@
 
 import json
 import shutil
+from unittest import mock
 
 from quorumshift.cli.main import main
+from quorumshift.servers.nats import loading
 from quorumshift.servers.nats.snapshots import StreamSnapshots
 from tests.servers.nats.cluster import PASSWORD, PORT
 
@@ -35,6 +37,7 @@ def build_restore_arguments(bench, file):
     return ["raft", "restore", f"{bench.voters[1]}:{PORT}", *options]
 
 
-def restore(bench, file, *options):
-    """Return the command's exit code."""
-    return main([*build_restore_arguments(bench, file), *options])
+def restore(bench, file, *options, settling=0):
+    """Return the command's exit code. ``settling``: how old the servers must be, in seconds."""
+    with mock.patch.object(loading, "SETTLING_SECONDS", settling):
+        return main([*build_restore_arguments(bench, file), *options])

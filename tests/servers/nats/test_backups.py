@@ -4,8 +4,11 @@
 30.
 """
 
+import asyncio
 import json
 import os
+import signal
+import time
 import zipfile
 
 import pytest
@@ -13,7 +16,8 @@ from nats.aio.client import Client
 from nats.js.api import StreamSource
 
 from quorumshift.domain.errors import SnapshotFailed, Transient
-from quorumshift.servers.nats import jetstream, snapshots
+from quorumshift.servers.nats import jetstream, loading, snapshots
+from quorumshift.servers.nats.replies import Server
 from tests.servers.bench import until
 from tests.servers.nats.backups import lose_everything, restore, save
 from tests.servers.nats.cluster import make_user
@@ -33,6 +37,11 @@ def read_manifest(file):
 
 def read_output(capsys):
     return " ".join(capsys.readouterr().err.split())
+
+
+def passes_healthz(bench, address):
+    (server,) = bench.client.servers([address], {})
+    return isinstance(server, Server) and not server.unready
 
 
 async def fill_stores(js):
@@ -76,8 +85,12 @@ def test_a_total_loss_is_restored_with_messages_positions_and_replicas(start, re
 
     assert restore(bench, file) == 0, read_output(capsys)
 
-    if release != "trixie":  # 2.10.27 fails its own health check until it restarts
-        bench.wait_whole()
+    if release == "trixie":  # 2.10.27 fails its own health check until it restarts
+        for address in bench.voters:
+            bench.crash(address, signal.SIGTERM)
+            bench.boot(address)
+            until(bench, "its health", lambda address=address: passes_healthz(bench, address))
+    bench.wait_whole()
     for stream, count in replicas.items():
         assert [copy.messages.last for copy in bench.copies(stream).values()] == [50] * count
         assert len(bench.copies(stream, "billing")) == count
@@ -141,7 +154,7 @@ def test_a_message_that_arrives_just_before_an_empty_stream_is_replaced_stops_th
 
 
 @pytest.mark.parametrize(("replicas", "is_late"), [(3, False), (3, True), (1, True)])
-def test_an_interrupted_restore_is_finished_by_following_its_advice(
+def test_an_interrupted_restore_is_finished_by_running_it_again(
     start, replicas, is_late, monkeypatch, capsys
 ):
     async def write(js):
@@ -171,13 +184,47 @@ def test_an_interrupted_restore_is_finished_by_following_its_advice(
     if is_late:  # the server gives up after 5 seconds
         until(bench, "the timeout", lambda: any("is stalled" in log.read_text() for log in logs))
 
-    code, output = restore(bench, file), read_output(capsys)
-    if code:  # NATS usually leaves the stream without a leader
-        assert "If its restore was interrupted, add --overwrite APP/large" in output
-        assert restore(bench, file, "--overwrite", "APP/large") == 0, read_output(capsys)
+    assert restore(bench, file) == 0, read_output(capsys)
+    assert not list(bench.directory.glob("*.loading"))
     bench.wait_whole()
     assert [copy.messages.count for copy in bench.copies("large").values()] == [20] * replicas
     assert bench.acknowledged("done") == 30
+
+
+def test_an_offline_stream_is_not_taken_for_an_interrupted_restore(start, capsys):
+    bench = start()
+    bench.fill("one", 1)
+    file = save(bench)
+    holder = bench.holder()
+    bench.depose(holder)
+    bench.crash(holder)
+    bench.voters = (holder, *bench.running())
+    (bench.directory / f"{file.name}.APP%2Fone.loading").touch()
+    assert restore(bench, file, "--patience", "1") == 4
+    assert "APP/one was NOT restored, because it exists but doesn't respond" in read_output(capsys)
+
+
+def test_a_restore_waits_until_new_servers_have_checked_for_orphans(start, monkeypatch, capsys):
+    """Without the wait, this upload would still be running 30 seconds after the servers' start."""
+
+    async def write(js):
+        for number in range(40):
+            await js.publish("orders", os.urandom(500_000), headers={"Nats-Msg-Id": f"n{number}"})
+
+    async def upload_slowly(connection, subject, *arguments, **options):
+        if subject.startswith("$JS.SNAPSHOT.RESTORE") and time.monotonic() < started + 38:
+            await asyncio.sleep(0.5)
+        return await request(connection, subject, *arguments, **options)
+
+    bench = start()
+    bench.fill("orders", 3, consumer={})
+    bench.do(write)
+    file = save(bench)
+    request, started = Client.request, time.monotonic()
+    lose_everything(bench)
+    monkeypatch.setattr(Client, "request", upload_slowly)
+    assert restore(bench, file, settling=loading.SETTLING_SECONDS) == 0, read_output(capsys)
+    assert bench.acknowledged("orders") == 30
 
 
 def test_a_restore_that_lacks_a_consumer_is_not_reported_as_whole(start, capsys):
@@ -279,11 +326,25 @@ def test_every_account_is_saved_or_the_backup_fails(start, has_user):
             save(bench)
 
 
-def test_a_memory_stream_that_an_old_server_cannot_save_fails_the_backup(start):
+def test_an_old_server_saves_its_file_streams_and_names_its_memory_streams(start, capsys):
     bench = start("trixie")
     bench.fill("cache", 3, storage="memory")
-    with pytest.raises(SnapshotFailed, match="memory stream cache"):
+    with pytest.raises(SnapshotFailed, match=r"memory stream \(APP/cache\)"):
         save(bench)
+    assert "no snapshot can include stream APP/cache" in bench.view().warnings
+
+    bench.fill("orders", 3)
+    file = save(bench)
+    bench.do(lambda js: js.delete_stream("orders"))
+    bench.do(lambda js: js.add_stream(name="orders", storage="memory"))
+    bench.do(lambda js: js.publish("orders", b"new", headers={"Nats-Msg-Id": "new"}))
+    assert restore(bench, file, "--overwrite", "APP/orders") == 2  # it can't be saved first
+    assert read_state(bench, "orders").messages == 1
+
+    bench.do(lambda js: js.delete_stream("orders"))
+    assert restore(bench, file) == 4
+    assert "APP/cache was NOT restored" in read_output(capsys)
+    assert read_state(bench, "orders").messages == 50
 
 
 def test_an_empty_or_damaged_snapshot_is_refused(start, capsys):

@@ -3,7 +3,7 @@
 import pytest
 
 from quorumshift.servers.nats.jetstream import sort_origins_first
-from quorumshift.servers.nats.restore_plan import Action, plan_restore
+from quorumshift.servers.nats.restore_plan import Action, has_newer_message, plan_restore
 
 BEFORE, AFTER = "2027-01-15T08:00:00.123456789Z", "2027-01-15T09:00:00Z"
 
@@ -29,6 +29,12 @@ def make_stream(last=50, *, first=1, since=BEFORE, until=BEFORE, updates=0, **co
 )
 def test_only_a_stream_without_other_messages_is_replaced_unasked(live, action):
     assert plan_restore({"orders": make_stream()}, {"orders": live}, ()) == {"orders": action}
+
+
+def test_only_a_message_from_after_the_snapshot_is_newer():
+    copies = (make_stream(0, until=AFTER), make_stream(), make_stream(20, until=AFTER))
+    saved = make_stream()["state"]
+    assert [has_newer_message(one["state"], saved) for one in copies] == [False, False, True]
 
 
 def test_a_stream_that_lacks_the_updates_does_not_count_as_restored():
