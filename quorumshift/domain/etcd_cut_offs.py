@@ -11,11 +11,13 @@ from __future__ import annotations
 import base64
 import shlex
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from quorumshift.domain.etcd_users import (
+    APP,
+    KEYS_ROLE,
     ROOT,
     derive_password,
     is_named_like_app,
@@ -43,12 +45,15 @@ class Grant(NamedTuple):
 @dataclass(frozen=True, slots=True)
 class AccessRecord:
     """``grants``: what the ``cluster`` (an ID) had at its auth ``revision``. ``cut_off``: what was
-    taken away, there or in an earlier cluster, and hasn't been given back."""
+    taken away, there or in an earlier cluster, and hasn't been given back. ``restricted``: the
+    users that a launcher created, and that have lost their first role, perhaps between two
+    observations."""
 
     cluster: str = ""
     revision: int = 0
     grants: frozenset[Grant] = frozenset()
     cut_off: frozenset[Grant] = frozenset()
+    restricted: frozenset[str] = frozenset()
 
     @classmethod
     def parse(cls, body: Mapping[str, Any]) -> AccessRecord:
@@ -57,11 +62,18 @@ class AccessRecord:
             frozenset(Grant(*map(str, fields)) for fields in body[key])
             for key in ("grants", "cutOff")
         )
-        return cls(str(body["cluster"]), int(body["revision"]), grants, cut_off)
+        restricted = frozenset(map(str, body.get("restricted", ())))
+        return cls(str(body["cluster"]), int(body["revision"]), grants, cut_off, restricted)
 
     def to_json(self) -> dict[str, object]:
         lists = {"grants": sorted(self.grants), "cutOff": sorted(self.cut_off)}
-        return {"cluster": self.cluster, "revision": self.revision, **lists}
+        restricted = sorted(self.restricted)
+        return {
+            "cluster": self.cluster,
+            "revision": self.revision,
+            **lists,
+            "restricted": restricted,
+        }
 
     def update(self, seen: AccessRecord) -> AccessRecord:
         """Return the record after a new observation. Another cluster's differences come from a
@@ -70,11 +82,32 @@ class AccessRecord:
         if seen.cluster == self.cluster:
             cut_off = (cut_off | (self.grants - seen.grants)) - (seen.grants - self.grants)
         cut_off = frozenset(grant for grant in cut_off | seen.cut_off if grant.user != ROOT)
-        return AccessRecord(seen.cluster, seen.revision, seen.grants, cut_off)
+        return AccessRecord(seen.cluster, seen.revision, seen.grants, cut_off, seen.restricted)
+
+    @property
+    def changes_a_restore(self) -> bool:
+        return bool(self.cut_off or self.restricted)
 
     @property
     def deleted_users(self) -> list[str]:
         return sorted(grant.user for grant in self.cut_off if not grant.role)
+
+    @property
+    def limited_users(self) -> list[str]:
+        """The remaining users who have lost some access, or who succeed one that has. If a snapshot
+        lacks one of them, a launcher must not create it, because it would get its first role."""
+        narrowed = {grant.role for grant in self.cut_off if grant.verb}
+        losers = {grant.user for grant in self.cut_off if grant.user} | self.restricted
+        losers |= {grant.user for grant in self.grants if grant.user and grant.role in narrowed}
+        users = {grant.user for grant in self.grants - self.cut_off if not grant.role} - {ROOT}
+        return sorted(user for user in users if any(_succeeds(user, other) for other in losers))
+
+
+def find_restricted(users: Iterable[str], grants: Set[Grant]) -> frozenset[str]:
+    """Return those of the users who can't read and write through a role that a launcher gives."""
+    verbs = _join_verbs(g for g in grants if g.role == APP or g.role.startswith(KEYS_ROLE))
+    intact = {role for (role, _, _), verb in verbs.items() if verb == "READWRITE"}
+    return frozenset(users) - {ROOT} - {grant.user for grant in grants if grant.role in intact}
 
 
 def list_changes(record: AccessRecord, token_key: str) -> Iterator[Change]:
@@ -83,7 +116,6 @@ def list_changes(record: AccessRecord, token_key: str) -> Iterator[Change]:
     What an administrator gave in exchange comes back too, such as a narrower role or a rotation's
     new user, because the application would otherwise be left with nothing.
     """
-    deleted = record.deleted_users
     for grant in sorted(record.cut_off):
         if grant.verb:
             yield "role/revoke", {"role": grant.role, "key": grant.key, "range_end": grant.end}
@@ -91,15 +123,12 @@ def list_changes(record: AccessRecord, token_key: str) -> Iterator[Change]:
             yield "user/revoke", {"name": grant.user, "role": grant.role}
         else:
             yield "user/delete", {"name": grant.user}
-    kept = record.grants - record.cut_off
-    users = {grant.user for grant in kept if grant.user and not grant.role} - {ROOT}
-    successors = sorted(user for user in users if any(_succeeds(user, old) for old in deleted))
-    for user in (*deleted, *successors):  # or a launcher would create it after a deletion
+    kept, limited = record.grants - record.cut_off, record.limited_users
+    for user in (*record.deleted_users, *limited):  # or a launcher would create it after a deletion
         yield "role/add", {"name": name_record(token_key, user, _RESTORED)}
-    for user in successors:
+    for user in limited:
         yield "user/add", {"name": user, "password": derive_password(token_key, user)}
-    affected = {*successors, *(grant.user for grant in record.cut_off)} & users
-    memberships = sorted(grant for grant in kept if grant.user in affected and grant.role)
+    memberships = sorted(grant for grant in kept if grant.user in limited and grant.role)
     roles = {grant.role for grant in memberships} | {g.role for g in record.cut_off if g.verb}
     for role in sorted(roles):
         yield "role/add", {"name": role}

@@ -16,6 +16,8 @@ APP = "app"
 KEYS_URI = "quorumshift:keys:"
 """Begins the URI in a certificate from ``quorumshift user``. The user's key prefix follows, in
 hexadecimal."""
+KEYS_ROLE = "keys:"
+"""Begins the name of the role for a key prefix."""
 UNFINISHED = "unfinished"
 """Takes the place of the password's hash in a user's record, while the user is being created."""
 

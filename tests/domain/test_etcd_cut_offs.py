@@ -29,6 +29,12 @@ def test_a_new_cluster_cuts_nobody_off():
     assert observe(("a", BILLING), ("empty", ())).cut_off == set()
 
 
+def test_a_restore_creates_a_user_who_has_lost_a_role_so_that_no_launcher_does():
+    changes = list(list_changes(observe(("a", BILLING), ("a", {Grant("billing")})), "key"))
+    assert [body["name"] for path, body in changes if path == "user/add"] == ["billing"]
+    assert "user/grant" not in dict(changes)
+
+
 def test_root_is_never_kept_out():
     assert list(list_changes(observe(("a", ROOT), ("a", ())), "key")) == []
 

@@ -7,6 +7,7 @@ import threading
 
 import pytest
 
+from quorumshift.adapters.connection import Closed
 from quorumshift.servers.etcd.cut_offs import EtcdCutOffs
 from quorumshift_rehearsal.service.node import CLIENT_PORT
 from tests.etcd_releases import CURRENT, build_path
@@ -53,8 +54,13 @@ def restore(cluster):
 
 
 def cut_off(cluster, user, application):
+    def is_refused():
+        with contextlib.suppress(Closed):  # as the launcher notices the deletion
+            return application.log_in(cluster.address).status == 403
+        return False
+
     cluster.administer("user/delete", name=user)
-    until(lambda: application.log_in(cluster.address).status == 403)
+    until(is_refused)
 
 
 @pytest.mark.seam("etcd")
@@ -116,6 +122,27 @@ def test_a_restore_keeps_access_away_until_the_printed_commands_give_it_back(tmp
         assert bench.cut_offs.preview(cluster.address).startswith(
             "An administrator has removed the user new and the user web,"
         )
+
+
+@pytest.mark.parametrize("launcher_applies", [True, False])
+def test_a_user_that_the_snapshot_lacks_is_not_created_again_with_revoked_access(
+    tmp_path, monkeypatch, launcher_applies
+):
+    if not launcher_applies:
+        monkeypatch.setattr(EtcdCutOffs, "send", lambda *_: None)
+    with launch_cluster(tmp_path) as cluster:
+        cluster.bench.save(GOOD)
+        web, batch = (
+            Application(cluster.issue(user, prefix))
+            for user, prefix in (("web", "orders/"), ("batch", "payroll/"))
+        )
+        assert all(map(cluster.list_writable, (web, batch)))
+        cluster.administer("user/revoke", name="web", role="keys:orders/*")
+        keys = {"key": b64("payroll/"), "range_end": b64("payroll0")}
+        cluster.administer("role/revoke", role="keys:payroll/*", **keys)
+        restore(cluster)
+        assert cluster.list_writable(web) == cluster.list_writable(batch) == []
+        assert cluster.list_writable(cluster.app) == ["orders/1", "payroll/1"]
 
 
 def test_the_function_keeps_a_user_out_if_the_launcher_did_not(tmp_path, monkeypatch):

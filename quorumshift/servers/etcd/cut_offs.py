@@ -14,6 +14,7 @@ from quorumshift.domain.etcd_cut_offs import (
     AccessRecord,
     Grant,
     describe_cut_offs,
+    find_restricted,
     list_changes,
     list_readmissions,
 )
@@ -58,7 +59,7 @@ class EtcdCutOffs:
     def send(self, address: str) -> None:
         """A launcher from 0.12.0 responds with 404, and :meth:`confirm` then makes the changes."""
         try:
-            if (record := self._read()).cut_off:
+            if (record := self._read()).changes_a_restore:
                 body = record.to_json()
                 post(address, self.recovery_port, "/cut-offs", body, _SECONDS, self.access.security)
         except _FAILURES as error:
@@ -67,7 +68,7 @@ class EtcdCutOffs:
     def confirm(self, leader: str) -> KeptOut | None:
         try:
             record = self._read()
-            if not record.cut_off:
+            if not record.changes_a_restore:
                 return None
             seen = self._observe(leader)
             if _is_missing_changes(record, seen):
@@ -79,6 +80,8 @@ class EtcdCutOffs:
             self._write(record.update(seen))
         except _FAILURES as error:
             return KeptOut(f"DELETED USERS MAY BE BACK ({error}). {_CHECK_BY_HAND}")
+        if not record.cut_off:
+            return None
         advice = (
             "If that was a mistake, run the matching line as root. `etcdctl user add` asks for the "
             "password in that user's secret."
@@ -111,13 +114,12 @@ class EtcdCutOffs:
         for role in roles:
             if not role.startswith("quorumshift:"):
                 grants |= set(self._read_permissions(leader, role))
-        deleted = (
-            Grant(user)
-            for user, hashes in parse_records(self.access.known.token_key, roles).items()
-            if user not in users and hashes != {UNFINISHED}
-        )
+        records = parse_records(self.access.known.token_key, roles)
+        created = {user for user, hashes in records.items() if hashes != {UNFINISHED}}
+        deleted = frozenset(map(Grant, created.difference(users)))
+        restricted = find_restricted(created.intersection(users), grants)
         cluster, revision = status["header"]["cluster_id"], int(status.get("authRevision", 0))
-        return AccessRecord(cluster, revision, frozenset(grants), frozenset(deleted))
+        return AccessRecord(cluster, revision, frozenset(grants), deleted, restricted)
 
     def _read_permissions(self, leader: str, role: str) -> Iterator[Grant]:
         for permission in self._call(leader, "role/get", role=role).get("perm", ()):
@@ -134,9 +136,10 @@ class EtcdCutOffs:
 
 
 def _is_missing_changes(record: AccessRecord, seen: AccessRecord) -> bool:
-    """Whether any access is back, or a launcher would create a deleted user again."""
+    """Whether any access is back, or a launcher would create a user with its former access."""
     unrecorded = set(record.deleted_users) - set(seen.deleted_users)
-    return bool(unrecorded or record.cut_off & seen.grants)
+    absent = set(map(Grant, record.limited_users)) - seen.grants
+    return bool(unrecorded or absent or record.cut_off & seen.grants)
 
 
 def _describe(record: AccessRecord) -> str:

@@ -41,7 +41,7 @@ class CutOffs:
         """Start etcd on a port that no other launcher forwards to, and change its users. The caller
         stops it. ``recover`` checks the result, so a failure here doesn't prevent the restore."""
         record, self._record = self._record, AccessRecord()
-        if not record.cut_off:
+        if not record.changes_a_restore:
             return
         with socket.create_server((self._address, 0)) as unused:
             port = unused.getsockname()[1]

@@ -16,6 +16,7 @@ from typing import Any
 
 from quorumshift.domain.etcd_users import (
     APP,
+    KEYS_ROLE,
     ROOT,
     UNFINISHED,
     derive_password,
@@ -200,7 +201,7 @@ class Users:
 
 
 def _name_role(prefix: str) -> str:
-    return f"keys:{prefix}*"
+    return f"{KEYS_ROLE}{prefix}*"
 
 
 def _find_range(prefix: str) -> tuple[bytes, bytes]:
