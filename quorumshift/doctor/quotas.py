@@ -130,7 +130,8 @@ def check_vcpus(checks: Checklist, expected: Expected, facts: Facts, _: PendingS
     if service is None:
         running = 0
     elif not expected.per_node:  # or else this service runs only one of the nodes
-        count, running = service.desired, service.running
+        # A task that is starting, or has just crashed, counts as usage too.
+        count, running = service.desired, max(service.running, service.desired)
     size = expected.service.cpu / _CPU_UNITS_PER_VCPU
     for provider, fact in facts[read_vcpus].items():
         name, needed = f"vCPUs of {provider}", 2 * count * size
@@ -142,7 +143,7 @@ def check_vcpus(checks: Checklist, expected: Expected, facts: Facts, _: PendingS
                 f"the quota is {usage.quota:g} vCPUs, other tasks use {others:g}, and deploying "
                 f"this service needs {needed:g}",
                 "lower service.cpu, or request a higher quota in Service Quotas (AWS Fargate, vCPU "
-                "resource count)",
+                "resource count). A task that has stopped may count for five more minutes",
                 lenient=expected.in_place and bool(service),
             )
 

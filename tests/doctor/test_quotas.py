@@ -52,6 +52,13 @@ def test_a_deployment_must_fit_beside_the_tasks_of_other_services(account, used,
     assert run_check(VCPUS, facts).state is state
 
 
+def test_the_crashing_tasks_of_an_unfinished_installation_are_not_another_services():
+    account = fit()
+    crashing = QueryResult(replace(account.service.value, running=0))
+    facts = replace(account, service=crashing, vcpus={"FARGATE": QueryResult(Usage(1.5, 0.75))})
+    assert run_check(VCPUS, facts).state is OK
+
+
 @pytest.mark.parametrize("name", [ADDRESSES, VCPUS])
 def test_an_unreadable_quota_is_a_warning(name):
     denied = QueryResult(unknown="not allowed")

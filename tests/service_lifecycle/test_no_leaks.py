@@ -106,7 +106,8 @@ def main(folder):
 
         account.push_image("v2")
         terminal.edit_configuration({"service.image_tag": "v2", "checks": [MIGRATION]})
-        published.append(terminal.run("quorumshift install --yes | tee installed.txt"))
+        published.append(terminal.run("quorumshift install --yes"))
+        (terminal.project / "installed.txt").write_text(published[-1])
         read_mailbox = subscribe(account)
         account.push_image("v3")
         published.append(run_job(account, terminal, "1", image="v3"))
