@@ -27,7 +27,7 @@ CDK_OPTIONS = {
 """The CDK CLI's commands and options that the manual uses. The CLI itself comes from npm."""
 UNCHECKED_PROGRAMS = {
     *(".", "cd", "curl", "cut", "date", "docker", "export", "git", "gh", "jobs", "jq", "kill"),
-    *("done", "for", "while", "./node", "./target/debug/kv", "go"),
+    *("done", "for", "while", "./node", "./target/debug/kv", "cargo", "go"),
     *("port()", "port", "}"),  # a shell function, which test_from_a_repository.py runs
     *("mkdir", "openssl", "pip", "pipx", "printenv", "printf", "python3", "pytest", "uv", "vault"),
 }
@@ -164,6 +164,7 @@ _CHECKS = {
     "servers.sh": _check_servers,
     "quorumshift": _check_quorumshift,
     "make": _check_make,
+    "python": lambda words: _check_python_module(words[1], words[2:]),  # always with -m
     "aws": _check_aws,
     "npx": _check_npx,
 }

@@ -93,10 +93,6 @@ def main(folder):
     terminal.edit_configuration(SETTINGS | {"service.secrets.DB": "database"})
     with EmptyAccount(terminal) as account, marking_every_log(account):
         world, published = account.world, []
-        secrets = world.client("secretsmanager")
-        with contextlib.suppress(secrets.exceptions.ResourceExistsException):
-            secrets.create_secret(Name="database")
-        secrets.put_secret_value(SecretId="database", SecretString=MARK)
         world.client("ecr").create_repository(
             repositoryName="orders", imageTagMutability="IMMUTABLE"
         )
@@ -108,6 +104,8 @@ def main(folder):
         terminal.edit_configuration({"service.image_tag": "v2", "checks": [MIGRATION]})
         published.append(terminal.run("quorumshift install --yes"))
         (terminal.project / "installed.txt").write_text(published[-1])
+        secrets = world.client("secretsmanager")
+        secrets.put_secret_value(SecretId="orders/database", SecretString=MARK)
         read_mailbox = subscribe(account)
         account.push_image("v3")
         published.append(run_job(account, terminal, "1", image="v3"))
