@@ -127,6 +127,8 @@ def test_doctor_prints_one_entry_per_applicable_group_when_no_check_fails(tmp_pa
     *lines, deferred, inapplicable, _ = page.replace("\n     ", " ").splitlines()
     assert "checks deferred" in deferred
     assert "checks not applicable" in inapplicable
+    assert "cannot tell whether the service fits" in lines[-2]  # the account denies its quotas
+    lines = [line for line in lines if not line.startswith("  SKIP")]
     omitted = ("build", "secrets", "database", "Raft", "schedule")
     assert (code, [line[5:].partition(":")[0] for line in lines]) == (
         0,

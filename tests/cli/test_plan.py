@@ -336,6 +336,7 @@ def test_an_aws_error_response_is_explained_in_one_line(
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
+    monkeypatch.setattr("quorumshift.adapters.aws.functions._MAX_WAIT_SECONDS", 0)
     with serve_fake_aws(status, {"__type": kind, "message": "no,\nno"}) as endpoint:
         set_endpoint_and_credentials(monkeypatch, endpoint)
         assert_one_line_error(

@@ -115,7 +115,8 @@ def main(folder):
         )
 
         account.program.push(world, "orders", "v4", "4", "exit")
-        published.append(terminal.update_stacks({"checks": []}))
+        terminal.edit_configuration({"checks": []})
+        published.append(terminal.run("quorumshift install --yes"))
         published.append(run_job(account, terminal, "2", image="v4"))
         assert MARK in terminal.run("quorumshift logs --execution")
         escaped = terminal.run("PYTHONIOENCODING=cp1252 quorumshift logs")
