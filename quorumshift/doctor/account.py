@@ -163,7 +163,7 @@ def _check_audience(
 ) -> None:
     """Check that an existing identity provider accepts the tokens that the workflow requests."""
     if audiences.value is None:
-        checks.skip(audiences.unknown, name)
+        checks.skip(audiences.unknown or "IAM did not report its audiences", name)
     elif AUDIENCE in audiences.value:
         checks.ok(name, f"registered, so workflows in {repository} can deploy")
     else:

@@ -243,7 +243,9 @@ def test_tasks_that_fail_after_their_stack_is_complete_are_reported(miniature, m
     monkeypatch.setattr(task_watcher.TaskWatcher, "give_up_if_failing", lambda *_: None)
     monkeypatch.setattr(blue_green, "wait_for_cluster", wait_for_cluster)
     set_service(miniature, "exit")
-    assert "told to exit" in miniature.run(f"{INSTALL} --output json", 1)
+    output = miniature.run(f"{INSTALL} --output json", 1)
+    assert "To read its output, run `aws logs" in output
+    assert "told to exit" not in output  # this isn't a terminal
     advice = json.loads(miniature.stdout)["message"].split("`")[1]
     miniature.run(f"{advice.removeprefix('quorumshift')} --yes")
     assert not miniature.count_events()
