@@ -1,6 +1,7 @@
 """Provides a fake AWS account with installed guards, as CloudFormation and Lambda describe them."""
 
 import json
+import re
 
 from quorumshift.adopt.team_tables import insert_email
 from quorumshift.config import load
@@ -60,10 +61,11 @@ class GuardedAccount(RollingAccount):
 
     def draft(self, file, cluster="main", **replacements):
         """Run ``init``, add a recipient, apply each ``(old, new)`` replacement to the file, and
-        return ``init``'s stderr."""
+        return ``init``'s stderr. Every draft has the same ``service.id``."""
         code, stderr = self.init(file, f"{cluster}/{','.join(NODES)}")
         assert code == 0, stderr
-        file.write_text(insert_email(file.read_text(), "on-call@example.com"))
+        text = re.sub(r'(?m)^id = "\w+"', 'id = "0123456789abcdef"', file.read_text())
+        file.write_text(insert_email(text, "on-call@example.com"))
         for old, new in replacements.values():
             text = file.read_text()
             assert old in text

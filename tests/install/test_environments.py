@@ -24,7 +24,7 @@ from quorumshift.install.service_stacks import InstalledStack
 from quorumshift.updates.aws import AwsRunningService
 from tests.adapters.aws.api import make_client_error
 from tests.cli.running import run_in_account, simulate_terminal_input
-from tests.install.account import GuardedAccount
+from tests.install.account import NODES, GuardedAccount
 from tests.install.guard_stack import synthesize_guard_stack
 from tests.install.miniature import REFUSED, miniature
 from tests.synthesized import STATED_PRODUCTION
@@ -107,7 +107,7 @@ def test_an_id_is_not_inherited(tmp_path):
 def test_a_drafted_guard_has_an_id_of_its_own(tmp_path):
     files = [tmp_path / "first.toml", tmp_path / "second.toml"]
     for file in files:
-        GuardedAccount().draft(file)
+        GuardedAccount().init(file, f"main/{','.join(NODES)}")
     assert len({"", *(load(file).service.id for file in files)}) == 3
 
 
