@@ -50,6 +50,8 @@ def restore(cluster):
     result = cluster.bench.run_command()
     assert result.done
     cluster.address = cluster.bench.find_leader()
+    # Until the launcher has found the new leader, it tells every client to try again.
+    until(lambda: Application(read_admin_secret(cluster.variables)).can_write(cluster.address))
     return result
 
 
