@@ -325,8 +325,8 @@ paths:
                   $ref: "#/components/schemas/Index"
                   description: >-
                     The index in `halted`. Leave out that command, and later ones with the same bytes, and apply the rest. A quorum doesn't
-                    prevent this, but refuse unless this node is halted there, no responding member has applied the entry, even before a restart, and this node's
-                    log has every write that the leader may still commit.
+                    prevent this, but refuse unless this node is halted there, no responding member has applied the entry, and this node's
+                    log has every write that the leader may still commit. Without `acceptDataLoss`, each halted member must also report `unacknowledged`.
                 acceptDataLoss:
                   type: boolean
                   description: Sent only under `--accept-data-loss`. A node that is stuck with `badSnapshot` then loads that snapshot anyway.
@@ -540,6 +540,11 @@ components:
       required: [index]
       properties:
         index: { $ref: "#/components/schemas/Index" }
+        unacknowledged:
+          type: boolean
+          description: >-
+            Whether this node has never applied that entry, even before a restart, and no voter has been added or removed since. Unless
+            every voter says so, `recover` needs `--accept-data-loss` to leave the command out.
     Stuck:
       enum: [crashLoop, badSnapshot]
       description: >-

@@ -168,7 +168,9 @@ class QuorumRecovery:
     def _plan_skip(self, cluster: ClusterObservation) -> RecoveryPlan | None:
         """Plan to leave out a halting command, unless the operator wants a snapshot instead, or a
         deployment may be about to apply it."""
-        plan = None if self.snapshot_location else plan_skip(cluster, self.policy)
+        if self.snapshot_location:
+            return None
+        plan = plan_skip(cluster, self.policy, accepts_data_loss=self.accepts_data_loss)
         if plan and self.overwriter and (why := self.overwriter.why_busy()):
             return RecoveryPlan(RecoveryDecision.WAIT, f"The cluster has halted. {why}")
         return plan
@@ -366,7 +368,7 @@ class QuorumRecovery:
                 plan.address,
                 plan.raft_id,
                 skip=plan.skips,
-                accepts_data_loss=plan.loads_bad_snapshot,
+                accepts_data_loss=self.accepts_data_loss,
             )
         elif plan.snapshot is None:
             restart.restart_alone(plan.address, plan.raft_id)

@@ -29,7 +29,8 @@ from tests.usecases.recovery import MemorySnapshots
 from tests.usecases.test_missing_checksums import verify
 
 BLUE = ("b1", "b2", "b3")
-HALTED, FULL = ServerState(halted_at=90), ServerState(full=Shortage.MEMORY)
+HALTED = ServerState(halted_at=90, is_halt_unacknowledged=True)
+FULL = ServerState(full=Shortage.MEMORY)
 RESTARTED = ServerState(Package("go", "0.13.0"), restarts=1)
 
 
@@ -201,6 +202,28 @@ def test_a_halting_command_is_left_out_on_the_leader():
 )
 def test_a_command_is_not_left_out_if_it_may_be_applied(observation, options):
     assert recover(observation, **options)[1] == []
+
+
+@pytest.mark.parametrize(
+    "observation",
+    [
+        cluster(leader="b1", servers={"b1": HALTED, "b2": HALTED, "b3": ServerState(halted_at=90)}),
+        cluster(
+            ["b1", "b2"],
+            voters=BLUE,
+            leader="b1",
+            down=["b3"],
+            servers={"b1": HALTED, "b2": HALTED},
+        ),
+    ],
+    ids=["a voter can't rule it out", "a voter is gone"],
+)
+def test_a_command_that_may_have_been_acknowledged_is_left_out_only_on_request(observation):
+    plan, calls = recover(observation)
+    assert ("--accept-data-loss" in plan.reason, calls) == (True, [])
+    plan, calls = recover(observation, accepts_data_loss=True)
+    assert calls == [("restart", "b1", "skip=90", "accepts_data_loss=True")]
+    assert "MAY HAVE BEEN ACKNOWLEDGED" in format_recovery_page(plan)
 
 
 def test_a_survivor_with_the_newest_log_is_restarted_after_the_stuck_nodes_retire():

@@ -54,6 +54,8 @@ class ServerState:
     """What it lacks, if it would refuse writes."""
     halted_at: int | None = field(default=None, metadata=OPTIONAL)
     """The index of the log entry that it can't apply, if there is one."""
+    is_halt_unacknowledged: bool = field(default=False, metadata=OPTIONAL)
+    """Whether it has never applied that entry, and no voter has joined or left since."""
     stuck: Stuck | None = field(default=None, metadata=OPTIONAL)
     """Why it can't use its data, if it can't."""
     stuck_id: str = field(default="", metadata=OPTIONAL)

@@ -117,9 +117,15 @@ def _plan_damaged_restart(
     )
 
 
-def plan_skip(cluster: ClusterObservation, policy: Policy) -> RecoveryPlan | None:
+def plan_skip(
+    cluster: ClusterObservation, policy: Policy, *, accepts_data_loss: bool = False
+) -> RecoveryPlan | None:
     """Plan to leave out the command that has halted a cluster with a quorum. Return ``None`` if
-    none has, or if a member has applied it, and so may have acknowledged it."""
+    none has, or if a member has applied it.
+
+    Only a leader can have acknowledged the command. So unless the operator ``accepts_data_loss``,
+    every voter since that entry has to be here, and report that it never applied it.
+    """
     if not (halted := list_halted(cluster)):
         return None
     entry = halted[0].server.halted_at or 0
@@ -142,15 +148,24 @@ def plan_skip(cluster: ClusterObservation, policy: Policy) -> RecoveryPlan | Non
     if leader is None or leader not in halted or cluster.membership_unknown:
         text = f"{problem} No leader has reached that entry yet. Try again."
         return RecoveryPlan(RecoveryDecision.WAIT, text, starting=True)
+    has_every_voter = all(node.report for node in cluster.voters)
+    is_safe = has_every_voter and all(node.server.is_halt_unacknowledged for node in halted)
+    if not (is_safe or accepts_data_loss):
+        text = (
+            f"{problem} That command may have been acknowledged, by a voter that is gone or before "
+            "a restart. To keep it, deploy a version that can apply it. To give it up, run "
+            "`quorumshift recover --accept-data-loss`."
+        )
+        return RecoveryPlan(RecoveryDecision.WAIT, text)
     text = (
         f"{problem} To keep that command, deploy a version that can apply it. Otherwise, "
         f"{leader.address} can leave it out, restart as a single-node cluster, and apply the rest "
         "of its log. The other tasks will then join one at a time."
     )
+    outcome = "It was never acknowledged" if is_safe else "It MAY HAVE BEEN ACKNOWLEDGED"
     cost = (
-        f"The command in entry {entry}, and any later copies of it. No member has it in its data, "
-        "but a version that was rolled back may have acknowledged it. Every other acknowledged "
-        "write is kept."
+        f"The command in entry {entry}, and any later copies of it. {outcome}. Every other "
+        "acknowledged write is kept."
     )
     return RecoveryPlan(
         RecoveryDecision.RESTART,

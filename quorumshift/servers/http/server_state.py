@@ -17,6 +17,7 @@ def read_server_state(body: Mapping[str, object]) -> ServerState:
         restarts=_read_count(body.get("restarts")) or 0,
         full=next((one for one in Shortage if one == body.get("full")), None),
         halted_at=(_read_count(halted.get("index")) or None) if isinstance(halted, dict) else None,
+        is_halt_unacknowledged=isinstance(halted, dict) and halted.get("unacknowledged") is True,
         stuck=stuck,
         stuck_id=_read_text(body.get("id")) if stuck else "",
         stuck_log=(term, index) if stuck and term is not None and index is not None else (),

@@ -130,7 +130,7 @@ def test_a_command_from_a_newer_version_halts_the_member_without_being_logged(be
     replicate(bench, address, [["a"]], {"Normal": {"Command": "a secret"}}, "Blank")
     until(bench, "the last entry", lambda: bench.status(address).get("appliedIndex") == 3)
     status, log = bench.status(address), bench.read_log(address)
-    assert (status["halted"], status["alarms"]) == ({"index": 2}, [])
+    assert (status["halted"], status["alarms"]) == ({"index": 2, "unacknowledged": True}, [])
     assert "can't parse" in log
     assert "a secret" not in str(status) + log
     assert bench.download_snapshot(address)[1] == 1

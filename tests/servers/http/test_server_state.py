@@ -12,12 +12,19 @@ PACKAGE = {"package": {"language": "go", "version": "0.13.0"}}
 
 def test_the_state_is_read_from_a_status_and_from_a_refusal():
     cluster = Cluster()
-    cluster.statuses[A] |= {**PACKAGE, "restarts": 2, "full": "disk", "halted": {"index": 7}}
+    cluster.statuses[A] |= {
+        **PACKAGE,
+        "restarts": 2,
+        "full": "disk",
+        "halted": {"index": 7, "unacknowledged": True},
+    }
     cluster.statuses[C] = {"error": "stuck", "stuck": "badSnapshot", "restarts": 1}
     cluster.statuses[C] |= {"id": C, "lastTerm": 2, "lastIndex": 8}
     view = cluster.observe(ADDRESSES)
     assert view.servers == {
-        A: ServerState(Package("go", "0.13.0"), 2, Shortage.DISK, halted_at=7),
+        A: ServerState(
+            Package("go", "0.13.0"), 2, Shortage.DISK, halted_at=7, is_halt_unacknowledged=True
+        ),
         B: ServerState(),
         C: ServerState(restarts=1, stuck=Stuck.BAD_SNAPSHOT, stuck_id=C, stuck_log=(2, 8)),
     }

@@ -20,9 +20,9 @@ def halt(cluster: Cluster, how: str, halting: Sequence[str] = ()) -> int:
     return first["index"]
 
 
-def skip(cluster: Cluster, address: str, index: int) -> int:
+def skip(cluster: Cluster, address: str, index: int, **options: bool) -> int:
     (member,) = cluster.wait_for_field("id", [address])
-    return cluster.recover(address, "/restart-alone", raftId=member, skip=index)
+    return cluster.recover(address, "/restart-alone", raftId=member, skip=index, **options)
 
 
 @pytest.mark.seam("raft-package")
@@ -84,7 +84,8 @@ def test_skipping_the_command_keeps_every_acknowledged_write(cluster: Cluster, h
 def test_halt_survives_a_crash_of_every_server(cluster: Cluster) -> None:
     index = halt(cluster, "panic")
     cluster.crash_and_wait(*cluster.voters)
-    assert cluster.wait_for_field("halted", cluster.voters) == [{"index": index}] * 3
+    halts = cluster.wait_for_field("halted", cluster.voters)
+    assert [one["index"] for one in halts] == [index] * 3
     snapshot, _ = cluster.download_snapshot(cluster.find_leader())
     assert parse_snapshot(snapshot) == {"order": "paid"}
 
@@ -121,3 +122,27 @@ def test_acknowledged_command_that_fails_only_in_a_replay_is_not_skipped(cluster
     cluster.set_trait(Trait.FIXED, green)
     cluster.hand_over(cluster.voters, green)
     assert cluster.read_all(green[0]) == {"order": "paid", "poison": "1"}
+
+
+def test_command_that_a_rolled_back_release_acknowledged_is_skipped_only_on_request(
+    cluster: Cluster,
+) -> None:
+    old, (new,) = cluster.voters, cluster.boot_spares(1)
+    cluster.set_trait(Trait.FIXED, [new])
+    cluster.admit_all([new], cluster.find_leader())
+    new_id, old_id = cluster.wait_for_field("id", [new, old[0]])
+    cluster.change((*old, new), "POST", "/raft/leader", id=new_id)
+    cluster.find_leader([new])
+    cluster.wait_for("the command", lambda: cluster.call(new, "POST", "/poison/panic")[0] == 200)
+    index = cluster.wait_for_field("halted", old)[0]["index"]
+    cluster.wait_for_field("leader", old)
+    cluster.change((*old, new), "POST", "/raft/leader", id=old_id)
+    cluster.change(old, "DELETE", f"/raft/members/{new_id}")
+    cluster.crash(new)
+    cluster.crash_and_wait(*old)  # what they know must survive this
+    leader = cluster.find_leader(old)
+
+    assert cluster.wait_for_field("halted", old) == [{"index": index}] * 3
+    assert skip(cluster, leader, index) == 409
+    cluster.wait_for("the skip", lambda: skip(cluster, leader, index, acceptDataLoss=True) == 202)
+    assert cluster.read_all(leader) == {"order": "paid"}

@@ -116,7 +116,7 @@ func (n *node) checkLoneRestart(request restartRequest) error {
 		for peer := range n.survey(addressesOf(servers), quorumTimeout) {
 			peers = append(peers, peer)
 		}
-		return checkSkip(n.report(), peers)
+		return checkSkip(n.report(), peers, request.AcceptDataLoss)
 	case n.hasLiveCluster():
 		return conflict("the cluster still has a quorum")
 	}
@@ -124,14 +124,14 @@ func (n *node) checkLoneRestart(request restartRequest) error {
 }
 
 // checkSkip makes sure that leaving out the halting entry loses nothing that was or will be acknowledged.
-func checkSkip(own report, peers []report) error {
+func checkSkip(own report, peers []report, acceptDataLoss bool) error {
 	leaderResponds := own.Leader == "" || own.leads()
 	for _, peer := range append(peers, own) {
 		switch {
 		case peer.History != own.History:
 			continue
-		case peer.Halted == own.Halted && peer.Executed >= own.Halted:
-			return conflict("%s applied entry %d before it restarted, so that write may have been acknowledged. Deploy a fix instead", peer.ID, own.Halted)
+		case peer.Halted == own.Halted && !peer.Unacknowledged && !acceptDataLoss:
+			return conflict("%s can't rule out that entry %d was acknowledged. Deploy a fix instead", peer.ID, own.Halted)
 		case peer.ID == own.ID:
 			continue
 		case peer.hasApplied(own.Halted):

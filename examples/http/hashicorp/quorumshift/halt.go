@@ -22,6 +22,24 @@ func (m *machine) haltError() error {
 	return nil
 }
 
+// isUnacknowledged reports whether this member has never applied the halting entry, and knows of no voter that
+// has come or gone since. One that has left may have run another release, and acknowledged the command.
+func (m *machine) isUnacknowledged() bool {
+	m.lock.Lock()
+	defer m.lock.Unlock()
+	return max(m.progress.executed.Load(), m.votersChanged) < m.haltedAt()
+}
+
+func listVoters(servers []raft.Server) (ids []raft.ServerID) {
+	for _, server := range servers {
+		if server.Suffrage == raft.Voter {
+			ids = append(ids, server.ID)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
 // stateIndex returns the last entry that the state includes.
 func (m *machine) stateIndex() uint64 {
 	index := m.position().Index

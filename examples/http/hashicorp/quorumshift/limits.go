@@ -6,6 +6,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -24,6 +25,7 @@ const (
 const (
 	maxBudgetBytes   = 64 << 20
 	diskReserveBytes = 32 << 20 // for the entries that a full node still writes
+	maxGarbageRatio  = 4
 	recheckInterval  = 2 * time.Second
 )
 
@@ -39,6 +41,7 @@ type limits struct {
 
 	lacksMemory, lacksDisk atomic.Bool
 	collected              time.Time
+	gcPercent              int64
 }
 
 func newLimits(m memory) *limits {
@@ -52,6 +55,21 @@ func newLimits(m memory) *limits {
 func (l *limits) limitHeap() {
 	if l.memory.bytes > 0 && os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(l.memory.percent(heapPercent))
+	}
+}
+
+// paceCollector lets a small state leave up to a budget of garbage. By default, the collector would run after
+// every few megabytes. A state that is larger than the budget gets the default.
+func (l *limits) paceCollector() {
+	if os.Getenv("GOGC") != "" {
+		return
+	}
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	metrics.Read(live)
+	percent := 100 * min(max(l.budget/max(int64(live[0].Value.Uint64()), 1), 1), maxGarbageRatio)
+	if percent != l.gcPercent { // a change stops the world
+		l.gcPercent = percent
+		debug.SetGCPercent(int(percent))
 	}
 }
 

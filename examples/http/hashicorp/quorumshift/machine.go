@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -82,6 +83,8 @@ type machine struct {
 
 	lock    sync.Mutex // never held during a call to the service, so that the status is always available
 	applied position
+	// votersChanged is the index of the last member list that added or removed a voter.
+	votersChanged uint64
 }
 
 func (m *machine) position() position {
@@ -97,6 +100,9 @@ func (m *machine) advance(index uint64, members *memberList) {
 	m.progress.applied.Store(max(m.progress.applied.Load(), index))
 	isNews := members != nil && members.Index >= m.applied.Members.Index
 	if isNews {
+		if !slices.Equal(listVoters(members.Servers), listVoters(m.applied.Members.Servers)) {
+			m.votersChanged = members.Index
+		}
 		m.applied.Members = *members
 	}
 	m.lock.Unlock()

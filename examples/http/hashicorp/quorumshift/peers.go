@@ -54,10 +54,11 @@ type report struct {
 	Applied   position `json:"applied"`
 	Committed bool     `json:"committed"` // whether Applied has the latest member list
 
+	Unacknowledged bool `json:"unacknowledged,omitzero"` // of the entry in Halted
+
 	LastIndex  uint64    `json:"lastIndex,omitzero"`
 	LastTerm   uint64    `json:"lastTerm,omitzero"`
 	Halted     uint64    `json:"halted,omitzero"`
-	Executed   uint64    `json:"executed,omitzero"` // at or after Halted if only a replay has failed
 	Paused     bool      `json:"paused,omitzero"`
 	Stuck      bool      `json:"stuck,omitzero"`
 	Recovering bool      `json:"recovering,omitzero"` // retired, or receiving a snapshot to restore
@@ -80,12 +81,10 @@ func (n *node) report() report {
 		_, r.Committed = m.servers()
 		r.Applied = m.applied()
 		r.Halted = m.machine.haltedAt() // after the position, so that a halting entry never looks applied
+		r.Unacknowledged = m.machine.isUnacknowledged()
 		r.LastIndex, r.LastTerm = m.lastEntry()
 	} else if data := n.dormant.Load(); data != nil {
 		r.Applied.Index, r.Halted = data.machine.progress.applied.Load(), data.machine.haltedAt()
-	}
-	if data := n.data(); data != nil {
-		r.Executed = data.machine.progress.executed.Load()
 	}
 	return r
 }

@@ -56,7 +56,7 @@ func TestAllowsRejoining(t *testing.T) {
 }
 
 func TestCheckSkip(t *testing.T) {
-	own := report{ID: "a-1", History: ours, Active: true, Leader: "b-1", Halted: 5, LastIndex: 9, LastTerm: 2}
+	own := report{ID: "a-1", History: ours, Active: true, Leader: "b-1", Halted: 5, Unacknowledged: true, LastIndex: 9, LastTerm: 2}
 	for name, test := range map[string]struct {
 		change  func(leader *report)
 		allowed bool
@@ -67,13 +67,14 @@ func TestCheckSkip(t *testing.T) {
 		"the leader has applied the entry":  {change: func(r *report) { r.Halted = 0 }},
 		"the leader halted later":           {change: func(r *report) { r.Halted = 6 }},
 		"the leader may still apply it":     {change: func(r *report) { r.Halted, r.Applied.Index = 0, 4 }},
+		"it may have been acknowledged":     {change: func(r *report) { r.Unacknowledged = false }},
 		"the leader is silent":              {change: func(r *report) { *r = report{} }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			leader := own
 			leader.ID, leader.Applied.Index = "b-1", 9
 			test.change(&leader)
-			expect(t, checkSkip(own, []report{own, leader}) == nil, test.allowed)
+			expect(t, checkSkip(own, []report{own, leader}, false) == nil, test.allowed)
 		})
 	}
 }

@@ -39,7 +39,8 @@ type packageVersion struct {
 }
 
 type halt struct {
-	Index uint64 `json:"index"`
+	Index          uint64 `json:"index"`
+	Unacknowledged bool   `json:"unacknowledged,omitzero"`
 }
 
 func (v *vitals) condition() *condition {
@@ -57,7 +58,7 @@ func (n *node) condition() *condition {
 		c.Stuck = "badSnapshot"
 	}
 	if data := n.data(); data != nil && n.saved().hasData() {
-		c.Halted.Index = data.machine.haltedAt()
+		c.Halted = halt{data.machine.haltedAt(), n.member.Load() != nil && data.machine.isUnacknowledged()}
 	}
 	return c
 }

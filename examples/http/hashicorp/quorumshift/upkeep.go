@@ -28,6 +28,7 @@ func (n *node) keepUp() {
 	var current *reign
 	for ; ; time.Sleep(upkeepInterval) {
 		current = n.followLeadership(current)
+		n.limits.paceCollector()
 		m := n.member.Load()
 		if m == nil {
 			n.limits.measure(n.folder, 0)

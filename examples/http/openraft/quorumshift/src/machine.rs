@@ -75,6 +75,8 @@ pub struct Condition {
     pub is_loaded: bool,
     /// The index of the command that the state can't get past.
     pub halted: Option<u64>,
+    /// The index of the last member list that added or removed a voter.
+    pub voters_changed: Option<u64>,
     /// The member is being replaced, so the machine must not touch its files any more.
     pub is_closed: bool,
     /// Whether this server has applied a new command, apart from replaying the log.
@@ -97,6 +99,11 @@ pub fn advance(position: &mut Position, entry: &Entry) {
     if let EntryPayload::Membership(members) = &entry.payload {
         position.last_membership = StoredMembership::new(Some(entry.log_id), members.clone());
     }
+}
+
+fn changes_voters(position: &Position, entry: &Entry) -> bool {
+    matches!(&entry.payload, EntryPayload::Membership(members)
+        if !members.voter_ids().eq(position.last_membership.voter_ids()))
 }
 
 impl<M: StateMachine> Replica<M> {
@@ -136,8 +143,11 @@ impl<M: StateMachine> Machine<M> {
         if let Some(index) = halted {
             report_halt(index, "the server died twice while it applied that command");
         }
-        let mut position = log.record().snapshot.position.clone();
+        let (mut position, mut voters_changed) = (log.record().snapshot.position.clone(), None);
         _ = log.visit(position.last_log_id.next_index()..progress.count_committed()?, |entry| {
+            if changes_voters(&position, entry) {
+                voters_changed = Some(entry.log_id.index);
+            }
             advance(&mut position, entry);
             ControlFlow::<()>::Continue(())
         })?;
@@ -146,7 +156,7 @@ impl<M: StateMachine> Machine<M> {
             folder,
             progress,
             contents: RwLock::new(Contents { position, replica: None }),
-            condition: Mutex::new(Condition { halted, ..Condition::default() }),
+            condition: Mutex::new(Condition { halted, voters_changed, ..Condition::default() }),
             checksum: Mutex::default(),
             old_states: Mutex::default(),
         })
@@ -154,6 +164,13 @@ impl<M: StateMachine> Machine<M> {
 
     pub fn condition(&self) -> Condition {
         *self.condition.lock().unwrap()
+    }
+
+    /// Whether this member has never applied the halting entry, and knows of no voter that has come
+    /// or gone since. One that has left may have run another release, and acknowledged the command.
+    pub fn is_halt_unacknowledged(&self) -> bool {
+        let condition = self.condition();
+        self.progress.last_executed().max(condition.voters_changed) < condition.halted
     }
 
     pub async fn replica(&self) -> Option<Replica<M>> {
@@ -200,6 +217,9 @@ impl<M: StateMachine> Machine<M> {
         let contents = &mut *self.contents.write().await;
         let (condition, index) = (self.require_open()?, entry.log_id.index);
         self.progress.mark_committed(index)?;
+        if changes_voters(&contents.position, entry) {
+            self.condition.lock().unwrap().voters_changed = Some(index);
+        }
         advance(&mut contents.position, entry);
         let Some(replica) = contents.replica.as_mut().filter(|_| condition.halted.is_none()) else {
             return Ok(Output::default());

@@ -52,8 +52,8 @@ pub struct View {
     pub halted: Option<u64>,
     /// The last entry that Raft has passed to the state machine, even if that's halted.
     pub applied: Option<u64>,
-    /// The last command that it ever applied. It has reached `halted` if only a replay has failed.
-    pub executed: Option<u64>,
+    #[serde(default)]
+    pub is_halt_unacknowledged: bool,
     pub last: Option<LogId>,
 }
 
@@ -78,7 +78,7 @@ impl View {
                 || !condition.is_loaded,
             halted: condition.halted,
             applied: metrics.last_applied.map(|id| id.index),
-            executed: member.machine.progress.last_executed(),
+            is_halt_unacknowledged: member.machine.is_halt_unacknowledged(),
             last: member.log.last_id(),
         }
     }

@@ -60,7 +60,11 @@ async fn restart_alone<M: StateMachine>(
         require_state(&old, accept_data_loss).await?;
         if let Some(index) = skip {
             let census = discovery::take_census(&node).await;
-            require_skippable(index, &View::of(&old), node.settings.address, &census.views)?;
+            let own = View::of(&old);
+            require_skippable(index, &own, node.settings.address, &census.views)?;
+            if !accept_data_loss {
+                require_unacknowledged(&own, &census.views)?;
+            }
         }
         old.close().await;
         let base = old.machine.replica().await;
@@ -97,7 +101,7 @@ async fn require_state<M: StateMachine>(
     }
 }
 
-/// Refuses unless leaving out the entry at `index` loses no acknowledged write.
+/// Refuses if another member has the entry at `index` in its state, or has later writes.
 pub fn require_skippable(
     index: u64,
     own: &View,
@@ -114,13 +118,6 @@ pub fn require_skippable(
     if let Some(view) = ours().find(|view| view.may_have_applied(index)) {
         return Err(refuse(format!("{} has applied entry {index}, or may have", view.id)));
     }
-    if let Some(view) = ours().chain([own]).find(|view| view.executed >= Some(index)) {
-        return Err(refuse(format!(
-            "{} applied entry {index} before it restarted, so that write may have been \
-             acknowledged. Deploy a fix instead",
-            view.id
-        )));
-    }
     let leaders = ours().chain([own]).filter_map(|view| view.leader);
     for leader in leaders.filter(|leader| *leader != address) {
         let last = views.get(&leader).and_then(|view| view.last);
@@ -131,6 +128,16 @@ pub fn require_skippable(
         }
     }
     Ok(())
+}
+
+fn require_unacknowledged(own: &View, views: &BTreeMap<IpAddr, View>) -> Result<(), Problem> {
+    let is_halted = |view: &&View| view.incarnation == own.incarnation && view.halted == own.halted;
+    match views.values().chain([own]).filter(is_halted).find(|view| !view.is_halt_unacknowledged) {
+        Some(View { id, .. }) => Err(refuse(format!(
+            "{id} can't rule out that the command was acknowledged. Deploy a fix instead"
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// openraft can't force a new member list, so this appends one in a new term. One transaction also

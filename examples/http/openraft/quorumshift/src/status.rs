@@ -92,7 +92,11 @@ async fn report_status<M: StateMachine>(
     insert(&mut status, "full", node.capacity.shortage());
     insert(&mut status, "refusedSnapshot", has_refused.then_some(true));
     let halted = condition.halted.filter(|_| incarnation.is_some());
-    insert(&mut status, "halted", halted.map(|index| json!({"index": index})));
+    if let Some(index) = halted {
+        status["halted"] = json!({"index": index});
+        let is_unacknowledged = member.machine.is_halt_unacknowledged();
+        insert(&mut status["halted"], "unacknowledged", is_unacknowledged.then_some(true));
+    }
     let error = match incarnation {
         _ if stuck.is_some() => {
             let last = member.log.last_id();
