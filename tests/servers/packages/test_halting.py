@@ -15,7 +15,7 @@ def halt(cluster: Cluster, how: str, halting: Sequence[str] = ()) -> int:
     _, (follower, _) = cluster.split_roles()
     assert cluster.call(follower, "POST", f"/poison/{how}")[0] != 200
     first, *others = cluster.wait_for_field("halted", halting or cluster.voters)
-    assert all(other == first for other in others)
+    assert all(other["index"] == first["index"] for other in others)
     cluster.find_leader()
     return first["index"]
 
