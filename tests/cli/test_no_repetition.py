@@ -69,3 +69,10 @@ def test_status_in_an_outage_omits_the_advice_of_an_old_rollback(at):
     assert cause in output
     assert re.findall(r"(?m)^next |Next:", at._run(0, "status")[0]) == ["next "]
     del at.world.watcher.wrong["quorum"]  # the test caused this outage
+
+
+def test_a_refused_deployment_prints_its_reason_once(at):
+    at.run(0, "deploy --image v2 --yes --no-wait")
+    output = at.run(ExitCode.REFUSED, "deploy --image v2 --yes")
+    reason = output.rpartition("deployment not started: ")[2][:40]
+    assert output.count(reason) == 1

@@ -3,12 +3,13 @@
 import json
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
 from quorumshift import starter
 from quorumshift.config import load
-from quorumshift.doctor.snapshot_access import why_backups_would_leak
+from quorumshift.doctor.snapshot_access import check_snapshot_access, why_backups_would_leak
 from quorumshift.domain.errors import Transient
 
 
@@ -58,3 +59,13 @@ def test_other_layouts_and_existing_backups_can_be_installed(shared):
     assert why_backups_would_leak(edit(shared, snapshot_days=0), None, None) == ""
     assert why_backups_would_leak(edit(shared, dialect="etcd"), None, None) == ""
     assert why_backups_would_leak(shared, shared, None) == ""
+
+
+def test_doctor_fails_on_existing_backups_that_clients_can_download(shared):
+    def list_failures(configuration):
+        checks = Mock()
+        check_snapshot_access.run(checks, SimpleNamespace(configuration=configuration), None, None)
+        return [call.args[0] for call in checks.fail.call_args_list]
+
+    assert list_failures(shared) == ["snapshot access"]
+    assert list_failures(edit(shared, secret="orders/raft")) == []

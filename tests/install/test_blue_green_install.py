@@ -41,6 +41,19 @@ def test_a_first_install_stops_at_a_failed_check_and_previews_the_cost(miniature
     assert "a month (NAT gateways $" in miniature.refuse("install --dry-run --skip-check tags", 0)
 
 
+def test_whole_stacks_are_only_named_unless_the_operator_asks_for_details(miniature):
+    assert "1 EC2::VPC" in miniature.refuse("install --dry-run", 0)
+    output = miniature.run(INSTALL)
+    assert f"This creates the stacks {miniature.name}-network" in output
+    assert "EC2::VPC" not in output
+    assert "This deletes" not in miniature.refuse("uninstall --yes")
+
+
+def test_backups_are_refused_on_the_port_that_clients_use(miniature):
+    miniature.edit({"raft.dialect": "http", "raft.port": 8080, "raft.snapshot_days": 30})
+    assert "every client could download" in miniature.refuse(INSTALL)
+
+
 def test_an_edit_is_shown_with_its_effect_and_refused_before_any_stack_changes(miniature):
     miniature.run(INSTALL)
     miniature.edit({"service.environment.TZ": "UTC", "service.secrets.KEY": "key"})

@@ -53,6 +53,8 @@ def test_commands_in_the_dashboard_and_alarm_descriptions_are_valid(template: Te
         assert commands, text
         for command in commands:
             assert build_parser().parse_args(command.split()[1:])
+            needs_file = command.startswith("quorumshift install")  # it follows an edit of the file
+            assert needs_file or " --name sample --region " in command
     group = re.search(r"#logsV2:log-groups/log-group/(\S+)\)", texts[0])
     assert group
     assert unquote(unquote(group[1].replace("$", "%"))) == evidence_group("sample")

@@ -75,8 +75,8 @@ def add_to(command: Any) -> None:
     command.add_argument(
         "--accept-data-loss",
         action="store_true",
-        help="for your own Raft server, give up writes that only a stuck node may have, leave out a "
-        "halting command that may have been acknowledged, or replace the data "
+        help="for your own Raft server, give up writes that only a stuck node may have, leave out "
+        "a halting command that may have been acknowledged, or replace the data "
         "even if its safety snapshot doesn't restore correctly",
     )
     command.add_argument(
