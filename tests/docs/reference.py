@@ -23,6 +23,7 @@ from quorumshift.config.effects import list_tables
 from quorumshift.config.keys import PORT, KeyRule, get_key_fields, resolve_rule
 from quorumshift.config.schema import MAX_LIST_ITEMS, MAX_VALUE_CHARACTERS, load_extensions
 from quorumshift.doctor.diagnose import list_all_queries
+from quorumshift.doctor.preset_limits import _UNCHECKED
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.releases import FORMAT
@@ -374,11 +375,27 @@ def render_permissions_page() -> str:
     return "\n\n".join(parts) + "\n"
 
 
+def render_any_server_page() -> str:
+    """Render docs/servers/any-server.md, in which only the table of blind spots is generated."""
+    page = (ROOT / "docs/servers/any-server.md").read_text(encoding="utf-8")
+    before, marker, rest = page.partition(f"{_GENERATED_MARKER}\n\n")
+    _, _, after = rest.partition("\n\n")
+    presets_by_limit: dict[str, list[str]] = {}
+    for preset, limit in _UNCHECKED.items():
+        presets_by_limit.setdefault(limit, []).append(preset)
+    rows = "".join(
+        f"| {_format_code_list(presets)} | {limit} |\n"
+        for limit, presets in presets_by_limit.items()
+    )
+    return f"{before}{marker}| Preset | It doesn't check |\n| --- | --- |\n{rows}\n{after}"
+
+
 GENERATED: Mapping[str, Callable[[], str]] = {
     "README.md": render_readme,
     "docs/reference/commands.md": render_commands_page,
     "docs/reference/configuration.md": render_configuration_page,
     "docs/reference/permissions.md": render_permissions_page,
+    "docs/servers/any-server.md": render_any_server_page,
 }
 
 if __name__ == "__main__":
