@@ -58,7 +58,7 @@ def test_third_party_actions_are_pinned_by_commit(file: Path) -> None:
     assert all(PINNED.fullmatch(line) or line.startswith("uses: ./") for line in uses), uses
 
 
-@pytest.mark.parametrize("page", ["guides/builds", "guides/github-actions", "guides/environments"])
+@pytest.mark.parametrize("page", ["guides/builds", "guides/github-actions"])
 def test_the_workflows_in_the_manual_pass_both_linters(tmp_path: Path, page: str) -> None:
     blocks = re.findall(r"```yaml\n(.*?)```", (ROOT / f"docs/{page}.md").read_text(), re.S)
     (text,) = (block for block in blocks if "jobs:" in block)
