@@ -39,7 +39,7 @@ _STACK_COMMANDS = ("install", "uninstall")
 """These refuse another environment's file, whether or not the environment is protected."""
 _URGENT_COMMANDS = ("stop", "rollback", "unlock", "replace", "recover", "pause", "reject")
 """These may be needed in an incident, so their refusal includes a command that works at once."""
-_DEPLOYING_COMMANDS = ("deploy", "approve", "resume", "wait", "probe")
+_DEPLOYING_COMMANDS = ("deploy", "approve", "resume", "wait", "probe", "user")
 _DROPPED_FLAGS = ("--yes", "--overwrite")
 _DROPPED_OPTIONS = ("--config", "--region", "--confirm")
 """The command in a refusal omits these flags, and these options with their values."""

@@ -42,7 +42,12 @@ URGENT_COMMANDS = [
     "pause --reason maintenance",
     "reject",
 ]
-OTHER_CHANGING_COMMANDS = ["deploy --image v2 --yes", "approve", "resume --yes"]
+OTHER_CHANGING_COMMANDS = [
+    "deploy --image v2 --yes",
+    "approve",
+    "resume --yes",
+    "user app --rotate",
+]
 
 
 def test_staging_file_cannot_change_a_production_pipeline(miniature):

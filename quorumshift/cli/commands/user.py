@@ -18,7 +18,10 @@ def add_to(command: Any) -> None:
         "raft.secure, or give an application's secret a new login. etcd gets the new user when it "
         "first connects, so you don't need to deploy, or to reach the cluster."
     )
-    command.epilog = "exit codes: 0 created or rotated; 1 AWS refused a call; 2 bad usage."
+    command.epilog = (
+        "exit codes: 0 created or rotated; 1 AWS refused a call; 2 bad usage; 4 quorumshift.toml "
+        "is for another service or environment."
+    )
     command.add_argument(
         "user", metavar="USER", help="the user's name; the stack's own client secret is for app"
     )
