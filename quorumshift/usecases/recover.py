@@ -17,6 +17,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import DeploymentStatus
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
 from quorumshift.domain.recovery.overwrite import (
+    WITHOUT_UNDO,
     HasData,
     plan_continuation,
     plan_overwrite,
@@ -148,7 +149,9 @@ class QuorumRecovery:
                 return replace(plan, can_overwrite=True)
             if why := self.overwriter.why_busy():
                 return refuse_overwrite(why)
-            plan = plan_overwrite(cluster, data or {}, snapshot, self.policy)
+            plan = plan_overwrite(
+                cluster, data or {}, snapshot, self.policy, accepts_data_loss=self.accepts_data_loss
+            )
             why = self.overwriter.raft.why_cannot_fence(plan.address) if plan.overwrites else ""
             return refuse_overwrite(why) if why else plan
         if not plan.all_lost:
@@ -240,8 +243,7 @@ class QuorumRecovery:
             return Recovered(refuse_overwrite(why))
         needs_test = plan.can_be_saved and not self.accepts_data_loss
         if needs_test and (why := self._why_lossy(self.undo_location, deadline)):
-            advice = "To restore anyway, without a complete undo, add --accept-data-loss."
-            return Recovered(refuse_overwrite(f"{why} {advice}"))
+            return Recovered(refuse_overwrite(f"{why} {WITHOUT_UNDO}"))
         if self.before_change:
             self.before_change(plan)
         overwriter = replace(overwriter, before_fence=self._record_choice)

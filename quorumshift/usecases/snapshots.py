@@ -6,8 +6,17 @@ from dataclasses import dataclass
 from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.server_problems import choose_snapshot_source
-from quorumshift.domain.errors import Transient
+from quorumshift.domain.cluster.server_problems import (
+    choose_snapshot_source,
+    why_state_lacks_writes,
+)
+from quorumshift.domain.errors import SnapshotFailed, Transient
+from quorumshift.domain.snapshots.occasions import (
+    FINAL_FOLDER,
+    SAFETY_FOLDER,
+    build_halted_snapshot_key,
+)
+from quorumshift.domain.snapshots.retention import DAILY
 from quorumshift.ports.raft import CutOffs, SnapshotSource, SnapshotStore, SnapshotThrottled
 from quorumshift.usecases.observer import Observer
 
@@ -32,6 +41,9 @@ class SnapshotSaver:
         The snapshot comes from the voter at ``address`` or, by default, from the member with the
         latest data. Nothing is saved if this raises ``SnapshotFailed`` or ``Transient``.
         ``waits_for_turn`` retries while the server's rate limit refuses the snapshot.
+
+        A halted server's data may be older than the latest backup. It's then saved under another
+        name, which a recovery doesn't choose, and can't be a scheduled or final snapshot.
         """
         cluster = self.observer.observe(deployment=None)
         if address:
@@ -43,6 +55,11 @@ class SnapshotSaver:
             problem = "the Raft cluster has no leader"
         if voter is None:
             raise Transient(f"no snapshot was saved, because {problem}")
+        if why := why_state_lacks_writes(cluster, voter):
+            if name.startswith((f"{DAILY}/", f"{FINAL_FOLDER}/")):
+                raise SnapshotFailed(f"no snapshot was saved, because {why}")
+            if f"/{SAFETY_FOLDER}/" not in name:
+                name = build_halted_snapshot_key(self.observer.clock.now())
         self.record_cut_offs(cluster)
         return self.save_from(voter.address, name, seconds, waits_for_turn=waits_for_turn)
 

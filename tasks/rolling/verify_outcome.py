@@ -8,6 +8,7 @@ from quorumshift.domain.deployment.progress import HookResult, select_effective_
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.handover.cluster_analysis import analyse_cluster
+from quorumshift.domain.messages.remaining_problem import find_refusing_server
 from quorumshift.domain.rules import Phase
 from quorumshift.domain.serialization import get_mapping, to_json
 from quorumshift.guard.decisions.change.comparison import list_unreached_services
@@ -48,6 +49,8 @@ def measure_outcome(event: dict[str, Any]) -> tuple[dict[str, Any], DeployState,
         "cluster": to_json(health.verdict),
         "serving": describe_what_runs(state, services, {str(node.task) for node in healthy}),
     }
+    if problem := find_refusing_server(health.observation):
+        measurements["problem"] = to_json(problem)
     if cache and cache.record.status is RecordStatus.SUCCEEDED:
         measurements["leftOut"] = list_unreached_services(cache.record, services)
         measurements["restores"] = cache.record.rolls_back

@@ -13,16 +13,26 @@ from quorumshift.domain.cluster.server_problems import (
 )
 from quorumshift.domain.cluster.server_state import Package, ServerState, Shortage, Stuck
 from quorumshift.domain.cluster.state import ClusterState
+from quorumshift.domain.errors import SnapshotFailed
 from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.messages.headlines import Event
 from quorumshift.domain.messages.notice import build_warning_notice
+from quorumshift.domain.messages.remaining_problem import find_remaining_problem
+from quorumshift.domain.recovery.overwrite import plan_overwrite
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision
+from quorumshift.domain.snapshots.occasions import (
+    build_snapshot_key,
+    describe_origin,
+    list_default_candidates,
+)
+from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.registry import server_kind
 from quorumshift.report.render.recovery import format_recovery_page
 from quorumshift.usecases.cluster_warnings import ClusterWarnings
 from quorumshift.usecases.periodic import Alerter
 from quorumshift.usecases.recover import QuorumRecovery
+from quorumshift.usecases.snapshots import SnapshotSaver
 from tasks import keep
 from tests.domain.cluster_builder import cluster
 from tests.usecases.recovery import MemorySnapshots
@@ -283,3 +293,67 @@ def test_restarted_survivors_that_never_elect_a_leader_are_recovered():
     assert plan.starting, "an election gets time to finish"
     assert recover(without_leader({}, gone=["b3"]))[1] == []
     assert recover(without_leader({"b1": RESTARTED, "b2": RESTARTED}, silent=["b3"]))[1] == []
+
+
+ROLLED_BACK = ServerState(halted_at=90)
+"""Halted before a command that a release that is gone has acknowledged, with the later writes."""
+
+
+def build_saver(observation):
+    source = SimpleNamespace(snapshot=lambda address, seconds: iter([b"data"]))
+    tasks = Tasks(observation)
+    observer = SimpleNamespace(observe=tasks.observe, clock=tasks)
+    return SnapshotSaver(observer, source, MemorySnapshots(), Policy())
+
+
+@pytest.mark.parametrize(
+    ("servers", "address", "is_default"),
+    [
+        (dict.fromkeys(BLUE, HALTED), "", True),
+        ({"b1": HALTED, "b2": HALTED}, "", True),
+        ({"b1": HALTED, "b2": HALTED}, "b1", False),
+        (dict.fromkeys(BLUE, ROLLED_BACK), "", False),
+    ],
+    ids=["never acknowledged", "from the member that applied it", "from another", "rolled back"],
+)
+@pytest.mark.parametrize("name", ["release-7", "manual/120000", "recover-120000-b1"])
+def test_a_snapshot_that_lacks_acknowledged_writes_is_never_the_latest_backup(
+    name, servers, address, is_default
+):
+    saver = build_saver(cluster(servers=servers))
+    saver.save(build_snapshot_key(name, 0), 60, address)
+    (saved,) = saver.store.newest_first()
+    assert list_default_candidates([saved]) == [saved] * is_default
+    assert describe_origin(saved).startswith("It was saved")
+
+
+@pytest.mark.parametrize("key", ["daily/series/time.db", "final/1970-01-01/final-000000.db"])
+def test_a_scheduled_or_final_snapshot_must_have_every_acknowledged_write(key):
+    saver = build_saver(everywhere(ROLLED_BACK))
+    with pytest.raises(SnapshotFailed, match="halted before log entry 90"):
+        saver.save(key, 60)
+    assert saver.store.saved == {}
+    assert build_saver(everywhere(HALTED)).save(key, 60)[0] == key
+
+
+def test_a_cluster_whose_safety_snapshot_would_lack_writes_is_overwritten_only_on_request():
+    def plan(server, **options):
+        backup = SavedSnapshot("backup", "2027-01-15 08:00 UTC", 4)
+        observation = replace(everywhere(server), desired=3)
+        return plan_overwrite(observation, dict.fromkeys(BLUE, True), backup, Policy(), **options)
+
+    assert plan(HALTED).overwrites
+    assert not plan(ROLLED_BACK).overwrites
+    assert "--accept-data-loss" in plan(ROLLED_BACK).reason
+    assert "even if you undo" in format_recovery_page(plan(ROLLED_BACK, accepts_data_loss=True))
+    key = build_snapshot_key("before-restore/120000", 0)
+    assert build_saver(everywhere(ROLLED_BACK)).save(key, 60, "b1")[0] == key
+
+
+@pytest.mark.parametrize(
+    ("server", "summary"),
+    [(ROLLED_BACK, "the cluster has halted"), (FULL, "a node's memory is full")],
+)
+def test_a_rollback_reports_that_the_old_version_refuses_clients(server, summary):
+    problem = find_remaining_problem(everywhere(server), started_empty=False, is_deployed=False)
+    assert (problem.summary, "Next, " in problem.text) == (summary, True)

@@ -87,6 +87,28 @@ def _count_applied(node: Node) -> int:
     return node.server.count_applied(node.report.applied_index) if node.report else 0
 
 
+def may_be_acknowledged(cluster: ClusterObservation, entry: int) -> bool:
+    """Whether a client may have been told that the halting command, or a later one, succeeded. Only
+    a leader does that, so it's ruled out if every voter since that entry is here and denies it."""
+    halted = (node for node in cluster.nodes if node.report and node.server.halted_at == entry)
+    return bool(list_members_past(cluster, entry)) or not (
+        all(node.report for node in cluster.voters)
+        and all(node.server.is_halt_unacknowledged for node in halted)
+    )
+
+
+def why_state_lacks_writes(cluster: ClusterObservation, node: Node) -> str:
+    """Return why a snapshot of this member may lack acknowledged writes, or an empty string."""
+    entry = node.server.halted_at
+    if not (entry and may_be_acknowledged(cluster, entry)):
+        return ""
+    return (
+        f"{node.address} is halted before log entry {entry}, so its snapshots lack the writes "
+        "from there on, which may have been acknowledged. To keep those, first end the halt "
+        "(`quorumshift status` says how)"
+    )
+
+
 def choose_snapshot_source(cluster: ClusterObservation, leader: Node) -> Node:
     """Return the leader, unless it's halted and another member has a newer state."""
     entry = leader.server.halted_at

@@ -8,6 +8,7 @@ from quorumshift.domain.cluster.degraded import (
 )
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
+from quorumshift.domain.cluster.server_problems import warn_of_refused_writes
 from quorumshift.domain.execution_state import RemainingProblem
 
 _RECOVER = "quorumshift recover"
@@ -31,9 +32,17 @@ def find_remaining_problem(
     if started_empty and not has_members(cluster):
         return _NO_DATA if is_deployed else _STILL_DOWN
     if not (kinds := find_alarm_kinds(cluster)):
-        return None
+        return find_refusing_server(cluster)
     command = FULL_DATABASE_MANUAL if kinds == {AlarmKind.NO_SPACE} else "quorumshift status"
     return RemainingProblem("the cluster rejects writes", explain_rejected_writes(cluster), command)
+
+
+def find_refusing_server(cluster: ClusterObservation) -> RemainingProblem | None:
+    """Return the problem if a team's own server is halted or full. It still counts as healthy."""
+    if not (warnings := warn_of_refused_writes(cluster)):
+        return None
+    text = explain_rejected_writes(cluster)
+    return RemainingProblem(warnings[0].title, text, "quorumshift status")
 
 
 def find_data_difference(copies: Comparison | None) -> RemainingProblem | None:

@@ -33,12 +33,14 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.server_problems import why_state_lacks_writes
 from quorumshift.domain.cluster.unfinished_restore import UNINSTALL, Fence, UnfinishedRestore
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision, RecoveryPlan
 from quorumshift.domain.snapshots.occasions import describe_lost_writes, describe_origin
 from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.domain.text import and_list
 
+WITHOUT_UNDO = "To restore anyway, without a complete undo, add --accept-data-loss."
 STOPPED_BY_RECOVER = "quorumshift recover"
 """How the reason begins that ECS records for a task that a restore has stopped."""
 HasData = Mapping[str, bool | None]
@@ -68,14 +70,23 @@ class ShrinkStep:
 
 
 def plan_overwrite(
-    cluster: ClusterObservation, data: HasData, snapshot: SavedSnapshot, policy: Policy
+    cluster: ClusterObservation,
+    data: HasData,
+    snapshot: SavedSnapshot,
+    policy: Policy,
+    *,
+    accepts_data_loss: bool = False,
 ) -> RecoveryPlan:
     """Plan to replace a working cluster's data with the snapshot, or explain why that must wait."""
     leader = evaluate_health(cluster, policy).leader
     if obstacle := _find_obstacle(cluster, policy) or _explain_missing_target(data, leader):
         return refuse_overwrite(obstacle)
+    incomplete = why_state_lacks_writes(cluster, leader) if leader else ""
+    if incomplete and not accepts_data_loss:
+        return refuse_overwrite(f"{incomplete}. {WITHOUT_UNDO}")
+    condition = "has halted" if leader and leader.server.halted_at else "is working"
     text = (
-        f"The cluster is working. Its data will be REPLACED with {snapshot.location} "
+        f"The cluster {condition}. Its data will be REPLACED with {snapshot.location} "
         f"({snapshot.size:,} bytes), saved at {snapshot.saved_at}. {describe_origin(snapshot)} "
         "A safety snapshot of the current data is saved first. The cluster then shrinks to one "
         "node, rejects requests while the snapshot is loaded, and grows again. ECS replaces one "
@@ -85,6 +96,8 @@ def plan_overwrite(
         f"{describe_lost_writes(snapshot)}, including any changes to users and roles.",
         "Clients' caches, and any watches and logins. Restart the clients afterwards.",
     ]
+    if incomplete:
+        costs.append("The writes from the halting command on, even if you undo the restore.")
     if cluster.read_replicas:
         costs.append(
             f"The read replicas at {and_list(cluster.read_replicas)} keep the old data until you "

@@ -11,7 +11,11 @@ from dataclasses import replace
 from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.cluster.observation import ClusterObservation, Node
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.server_problems import list_halted, list_members_past
+from quorumshift.domain.cluster.server_problems import (
+    list_halted,
+    list_members_past,
+    may_be_acknowledged,
+)
 from quorumshift.domain.cluster.server_state import Stuck
 from quorumshift.domain.recovery.quorum_recovery import (
     RecoveryDecision,
@@ -121,11 +125,8 @@ def plan_skip(
     cluster: ClusterObservation, policy: Policy, *, accepts_data_loss: bool = False
 ) -> RecoveryPlan | None:
     """Plan to leave out the command that has halted a cluster with a quorum. Return ``None`` if
-    none has, or if a member has applied it.
-
-    Only a leader can have acknowledged the command. So unless the operator ``accepts_data_loss``,
-    every voter since that entry has to be here, and report that it never applied it.
-    """
+    none has, or if a member has applied it. If it may have been acknowledged, that takes
+    ``accepts_data_loss``."""
     if not (halted := list_halted(cluster)):
         return None
     entry = halted[0].server.halted_at or 0
@@ -148,8 +149,7 @@ def plan_skip(
     if leader is None or leader not in halted or cluster.membership_unknown:
         text = f"{problem} No leader has reached that entry yet. Try again."
         return RecoveryPlan(RecoveryDecision.WAIT, text, starting=True)
-    has_every_voter = all(node.report for node in cluster.voters)
-    is_safe = has_every_voter and all(node.server.is_halt_unacknowledged for node in halted)
+    is_safe = not may_be_acknowledged(cluster, entry)
     if not (is_safe or accepts_data_loss):
         text = (
             f"{problem} That command may have been acknowledged, by a voter that is gone or before "

@@ -22,6 +22,7 @@ from quorumshift.domain.snapshots.retention import (
 )
 
 _COPIES_FOLDER = "copied"
+_HALTED_FOLDER = "halted"
 SAFETY_FOLDER = "before-restore"
 RESTORED_FOLDER = "after-restore"
 FINAL_FOLDER = "final"
@@ -42,7 +43,8 @@ class Occasion(StrEnum):
     ``uninstall``. ``RECOVERY``: a surviving voter's data, saved before it restarted alone.
     ``SAFETY``: the data that a restore was about to replace. ``RESTORED``: saved right after a
     restore. ``COPY``: copied from elsewhere. ``INSTALL``: saved by the first ``install``.
-    ``MANUAL``: saved by ``quorumshift snapshot --save``.
+    ``MANUAL``: saved by ``quorumshift snapshot --save``. ``HALTED``: saved from a halted server
+    whose log may have had later acknowledged writes.
     """
 
     DEPLOYMENT = "deployment"
@@ -54,6 +56,7 @@ class Occasion(StrEnum):
     COPY = "copy"
     INSTALL = "install"
     MANUAL = "manual"
+    HALTED = "halted"
 
 
 _OCCASIONS_BY_FOLDER = {
@@ -63,6 +66,7 @@ _OCCASIONS_BY_FOLDER = {
     DAILY: Occasion.DAILY,
     "install": Occasion.INSTALL,
     "manual": Occasion.MANUAL,
+    _HALTED_FOLDER: Occasion.HALTED,
 }
 
 
@@ -121,6 +125,11 @@ def build_restored_snapshot_key(at: float) -> str:
     return f"{_format_day(at)}/{RESTORED_FOLDER}/{format_snapshot_timestamp(at)}.db"
 
 
+def build_halted_snapshot_key(at: float) -> str:
+    """Return the key of a snapshot that may lack acknowledged writes, at these epoch seconds."""
+    return f"{_format_day(at)}/{_HALTED_FOLDER}/{format_snapshot_timestamp(at)}.db"
+
+
 def _format_day(at: float) -> str:
     return f"{datetime.fromtimestamp(at, UTC):%Y-%m-%d}"
 
@@ -164,9 +173,10 @@ def list_default_candidates(snapshots: Sequence[SavedSnapshot]) -> list[SavedSna
     """Return the snapshots that may be chosen without the operator naming them.
 
     A copy has the time of the copy, and may come from another cluster. A safety snapshot has the
-    data that the operator decided to discard.
+    data that the operator decided to discard. A halted server's may lack writes that an earlier
+    snapshot has.
     """
-    excluded = (Occasion.COPY, Occasion.SAFETY)
+    excluded = (Occasion.COPY, Occasion.SAFETY, Occasion.HALTED)
     return [snapshot for snapshot in snapshots if find_occasion(snapshot) not in excluded]
 
 
@@ -244,6 +254,7 @@ def describe_origin(snapshot: SavedSnapshot) -> str:
         Occasion.SAFETY: "It has the data that an earlier restore replaced.",
         Occasion.RESTORED: "It was saved right after an earlier restore.",
         Occasion.COPY: "It is a copy, so its data is older than that.",
+        Occasion.HALTED: "It was saved from a halted server, so its data is older than that.",
         Occasion.DEPLOYMENT: (
             f"It was saved before execution {get_snapshot_name(snapshot)} deployed anything. If "
             "that execution was a rollback, the snapshot includes the bad version's changes."
@@ -255,4 +266,6 @@ def describe_lost_writes(snapshot: SavedSnapshot) -> str:
     """Return the subject of a sentence about the writes that the snapshot doesn't contain."""
     if find_occasion(snapshot) is Occasion.COPY:
         return "All writes after the original snapshot was taken"
+    if find_occasion(snapshot) is Occasion.HALTED:
+        return "All writes from the halting command on"
     return f"All writes after {snapshot.saved_at}"

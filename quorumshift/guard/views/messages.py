@@ -239,6 +239,8 @@ class GuardMessages(Messages):
                 f" Your deployment tool has not updated {and_list(names)} yet, and the guard will "
                 "not do it for you. If that is not intended, deploy again."
             )
+        if problem := state.outcome.problem:
+            summary += f" {problem.text}"
         return summary
 
     def _superseded(self, state: DeployState, another: str) -> str:

@@ -12,6 +12,7 @@ from quorumshift.adapters.aws.ecr import fetch_image_tags
 from quorumshift.adapters.aws.formation import Unformed, find_unformed, has_cluster_run
 from quorumshift.adapters.aws.sns import count_subscriptions
 from quorumshift.domain.cluster.observation import RaftRole
+from quorumshift.domain.cluster.warnings import HALTED
 from quorumshift.domain.deployment.progress import Deployment, StageStatus
 from quorumshift.domain.errors import ObservationFailed, QuorumshiftError, Transient
 from quorumshift.domain.maintenance.plan import MAX_PLAN_AGE_SECONDS, DuePlan
@@ -56,6 +57,8 @@ def read_status(service: LiveService) -> Status:
         record = fetch_record(service.wiring.executions, latest)
         running, last = (record, None) if latest.running else (None, record)
     revision, users = reader.describe_serving(service, _list_healthy_tasks(health))
+    if any(warning.code.startswith(HALTED) for warning in health.warnings):
+        users = f"{users.rstrip('.')}, but the cluster has halted, so every request is refused"
     image = revision and service.wiring.definitions.image(revision)
     tags = _read_image_tags(service, image)
     status = Status(

@@ -16,6 +16,7 @@ _OCCASIONS = {
     Occasion.RECOVERY: "before a quorum recovery",
     Occasion.SAFETY: "before a restore (safety snapshot)",
     Occasion.RESTORED: "after a restore",
+    Occasion.HALTED: "while halted, so without the writes from the halting command on",
     Occasion.COPY: "copied at this time from elsewhere",
 }
 

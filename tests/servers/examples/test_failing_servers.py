@@ -25,6 +25,7 @@ from tests.servers.examples.test_starter import EXAMPLES, ROLLED_BACK, install, 
 from tests.service_lifecycle.test_outages import wait_until
 
 BUILDS = {"hashicorp": build_failing_hashicorp, "openraft": build_failing_openraft}
+REFUSED = 4
 RELEASE_0_12_0 = "4acc0f469"
 
 
@@ -37,6 +38,7 @@ RELEASE_0_12_0 = "4acc0f469"
         ("survive_crashes", "codedeploy"),
         ("survive_crashes", "rolling"),
         ("leave_a_halt", "codedeploy"),
+        ("roll_back_into_a_halt", "codedeploy"),
         ("add_memory", "codedeploy"),
         ("update_the_package", "codedeploy"),
     ],
@@ -141,6 +143,33 @@ def leave_a_halt(account, terminal):
     ]
     service.wait_until_whole()
     assert "Data matches on 3 members" in terminal.run("quorumshift verify")
+
+
+def roll_back_into_a_halt(account, terminal):
+    """Version 2 acknowledges a command that halts version 1, and a later write."""
+    terminal.edit_configuration({"deployment.termination_wait_minutes": 120})
+    service = install(account, terminal)
+    old = {task.address for task in service.list_running()}
+    terminal.run("quorumshift deploy --image v2 --yes --no-wait")
+
+    def has_only_new_voters():
+        members = observe(service).members
+        return members and old.isdisjoint(member.address for member in members)
+
+    wait_until(has_only_new_voters, "the last old voter to leave")
+    service.put("panics-in-1")
+    service.put("later")
+    assert "can't apply log entry" in terminal.run("quorumshift stop", ROLLED_BACK)
+    assert "but the cluster has halted" in read_status(terminal)
+    wait_until(lambda: len(service.list_running()) == 3, "version 2 to stop")
+
+    assert "/halted/" in terminal.run("quorumshift snapshot --save")
+    backup = terminal.run_for_json("quorumshift snapshot")[1]["snapshot"]["location"]
+    restore = f"quorumshift recover --snapshot {backup} --overwrite --confirm orders"
+    assert "may have been acknowledged" in terminal.run(restore, REFUSED)
+    terminal.run("quorumshift recover --confirm orders", REFUSED)
+    terminal.run("quorumshift recover --accept-data-loss --confirm orders")
+    assert (service.get("panics-in-1"), service.get("later")) == (None, "paid")
 
 
 def add_memory(account, terminal):

@@ -77,7 +77,7 @@ def add_to(command: Any) -> None:
         action="store_true",
         help="for your own Raft server, give up writes that only a stuck node may have, leave out "
         "a halting command that may have been acknowledged, or replace the data "
-        "even if its safety snapshot doesn't restore correctly",
+        "even if its safety snapshot is incomplete or doesn't restore correctly",
     )
     command.add_argument(
         "--without-lock",
