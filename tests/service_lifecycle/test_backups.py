@@ -71,8 +71,16 @@ class Service:
     def fire(self, name):
         """Do what a schedule does, and wait for its function."""
         target = self._client("scheduler").get_schedule(Name=name)["Target"]
-        reply = self._client("lambda").invoke(FunctionName=target["Arn"], Payload=target["Input"])
-        assert "FunctionError" not in reply, reply["Payload"].read()
+        client = self._client("lambda")
+
+        def invoke():
+            # A schedule's invocation is asynchronous, so Lambda would queue a throttled one.
+            with contextlib.suppress(client.exceptions.TooManyRequestsException):
+                reply = client.invoke(FunctionName=target["Arn"], Payload=target["Input"])
+                assert "FunctionError" not in reply, reply["Payload"].read()
+                return True
+
+        wait_until(invoke, "the function's turn")
 
     def wait_for_alert(self, pattern):
         """Run the periodic reconciler until a message matches, and return the match."""

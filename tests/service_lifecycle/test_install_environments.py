@@ -86,14 +86,14 @@ def replicate(terminal, tag):
 
 def install(terminal):
     """Install production from a single file, and check that the split changes nothing."""
-    staging, production = list_blocks("sh")[0].splitlines()
+    staging, production = list_blocks("sh")[1].splitlines()
     terminal.run("quorumshift install --config base.toml --profile production --yes")
     assert terminal.run_for_json(f"{production} --dry-run")["changes"] == []
     terminal.run(f"{staging} --yes")
 
 
 def promote(terminal):
-    _, replication_setup, release = list_blocks("sh")
+    *_, replication_setup, release = list_blocks("sh")
     to_staging, read_digest, to_production = release.splitlines()
     terminal.run(replication_setup)
     promotion = f"{read_digest}\n{to_production} --yes"

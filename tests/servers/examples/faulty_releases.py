@@ -102,6 +102,10 @@ def build_failing_openraft(folder):
         "self.0.insert_mut(": """let version = std::env::var("QUORUMSHIFT_IMAGE_VERSION").unwrap();
         assert_ne!(key, format!("panics-in-{version}"));
         self.0.insert_mut(""",
+        # Only the command is bad, so a snapshot with its key still loads.
+        "store.apply(Put { key: read_text(reader)?, value: read_text(reader)? });": """
+            let (key, text) = (read_text(reader)?, read_text(reader)?);
+            store.0.insert_mut(key, Value { hash: Sha256::digest(&text).into(), text });""",
     }
     return build_openraft_releases(folder, failures)
 

@@ -36,8 +36,8 @@ func (n *node) serveAsLeader(w http.ResponseWriter, r *http.Request, body *repla
 		return true
 	}
 	clear(w.Header())
-	if body.isOverBudget() { // the handler would have blamed the client for the failed read
-		refuseAsBusy(w)
+	if reason := body.refusal(); reason != nil { // the handler would have blamed the client for the failed read
+		refuseBody(w, reason)
 		return true
 	}
 	return false
@@ -69,7 +69,7 @@ func attemptOf(ctx context.Context) *attempt {
 func (a *attempt) beginEffect() bool {
 	a.lock.Lock()
 	defer a.lock.Unlock()
-	if a.effects == 0 && a.body != nil && a.body.isOverBudget() {
+	if a.effects == 0 && a.body != nil && a.body.refusal() != nil {
 		a.abandoned = true
 	}
 	a.effects++

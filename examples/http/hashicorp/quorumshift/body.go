@@ -3,6 +3,7 @@ package quorumshift
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"sync"
@@ -18,11 +19,17 @@ const (
 	// A gRPC stream may be open and silent for days, so it gets no deadline and no part of the budget.
 	maxGRPCReplayBytes = 64 << 10
 
+	// maxBodyBudgets lets a body be larger than its command, as JSON and Base64 make it.
+	maxBodyBudgets = 2
+
 	bodyStallTimeout = 20 * time.Second
 	bodyChunkBytes   = 64 << 10
 )
 
-var errBusy = errors.New("this node is receiving too many large requests. Try again")
+var (
+	errBusy         = errors.New("this node is receiving too many large requests. Try again")
+	errBodyTooLarge = errors.New("the request's body is too large")
+)
 
 // replayableBody records a request's body as it's read. What it reads counts against the node's budget until
 // the request ends, because the handler probably holds it too.
@@ -72,8 +79,14 @@ func (b *replayableBody) charge(total int64) error {
 	b.lock.Lock()
 	charged := b.charged
 	b.lock.Unlock()
+	if total <= smallBodyBytes || isGRPC(b.request) {
+		return nil
+	}
+	if limit := maxBodyBudgets * b.limits.budget; total > limit {
+		return fmt.Errorf("%w: the limit is %d bytes", errBodyTooLarge, limit)
+	}
 	more := min(total, b.limits.budget) - charged
-	if total <= smallBodyBytes || more <= 0 || isGRPC(b.request) {
+	if more <= 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(b.request.Context(), leaderWait)
@@ -134,10 +147,23 @@ func (b *replayableBody) canReplay() bool {
 	return b.consumed == len(b.recorded) && (b.err == nil || b.err == io.EOF)
 }
 
-func (b *replayableBody) isOverBudget() bool {
+// refusal returns why the node stopped reading the body, or nil if it didn't.
+func (b *replayableBody) refusal() error {
 	b.lock.Lock()
 	defer b.lock.Unlock()
-	return b.err == errBusy
+	if errors.Is(b.err, errBusy) || errors.Is(b.err, errBodyTooLarge) {
+		return b.err
+	}
+	return nil
+}
+
+func refuseBody(w http.ResponseWriter, reason error) {
+	status := http.StatusRequestEntityTooLarge
+	if errors.Is(reason, errBusy) {
+		w.Header().Set("Retry-After", "1")
+		status = http.StatusServiceUnavailable
+	}
+	writeJSON(w, status, problem{Error: reason.Error()})
 }
 
 // open returns a reader that starts at the beginning.

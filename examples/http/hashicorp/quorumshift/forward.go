@@ -49,8 +49,8 @@ func (n *node) serveClient(w http.ResponseWriter, r *http.Request) {
 // safe to send the request again.
 func (n *node) forward(w http.ResponseWriter, r *http.Request, body *replayableBody, leader string) bool {
 	// Reserve here before the leader does, or two requests could each wait for the other's share.
-	if body.reserve() != nil {
-		refuseAsBusy(w)
+	if err := body.reserve(); err != nil {
+		refuseBody(w, err)
 		return true
 	}
 	responded := true
@@ -85,8 +85,8 @@ func (n *node) forward(w http.ResponseWriter, r *http.Request, body *replayableB
 				responded = false
 				return
 			}
-			if body.isOverBudget() {
-				refuseAsBusy(w)
+			if reason := body.refusal(); reason != nil {
+				refuseBody(w, reason)
 				return
 			}
 			writeJSON(w, http.StatusBadGateway, problem{Error: "the leader did not respond. The request may have taken effect"})
@@ -103,11 +103,6 @@ func (n *node) forward(w http.ResponseWriter, r *http.Request, body *replayableB
 	defer request.Body.Close()
 	proxy.ServeHTTP(w, request)
 	return responded
-}
-
-func refuseAsBusy(w http.ResponseWriter) {
-	w.Header().Set("Retry-After", "1")
-	writeJSON(w, http.StatusServiceUnavailable, problem{Error: errBusy.Error()})
 }
 
 // bufferPool spares each forwarded response a new buffer.

@@ -134,7 +134,8 @@ func TestLargeBodiesShareABudgetThatSmallOnesDoNotNeed(t *testing.T) {
 	expect(t, read(int(l.budget/2)), errBusy)
 	expect(t, read(smallBodyBytes), nil)
 	holder.release()
-	expect(t, read(int(3*l.budget)), nil)
+	expect(t, read(int(2*l.budget)), nil)
+	expect(t, errors.Is(read(int(3*l.budget)), errBodyTooLarge), true)
 	expect(t, l.bodies.TryAcquire(l.budget), true)
 }
 

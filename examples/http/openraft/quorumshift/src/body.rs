@@ -34,8 +34,10 @@ impl Payload {
         capacity: &Capacity,
     ) -> Result<(Self, Option<OwnedSemaphorePermit>), Problem> {
         let length = body.size_hint().exact().unwrap_or(u64::MAX);
-        let (mut chunks, mut buffer, mut reservation) = (body.into_data_stream(), Vec::new(), None);
-        while let Some(chunk) = read_chunk(&mut chunks).await? {
+        let mut chunks =
+            Chunks { stream: body.into_data_stream(), read: 0, limit: capacity.max_body };
+        let (mut buffer, mut reservation) = (Vec::new(), None);
+        while let Some(chunk) = chunks.next().await? {
             buffer.extend_from_slice(&chunk);
             if buffer.len() > FREE_BYTES && reservation.is_none() {
                 // All at once, because requests that each held a part could block one another.
@@ -46,7 +48,7 @@ impl Payload {
             }
             if buffer.len() > MAX_BUFFERED_BYTES {
                 let rest = stream::try_unfold(chunks, async |mut chunks| {
-                    let chunk = read_chunk(&mut chunks).await.map_err(|problem| problem.1)?;
+                    let chunk = chunks.next().await.map_err(|problem| problem.1)?;
                     Ok::<_, String>(chunk.map(|chunk| (chunk, chunks)))
                 });
                 let body = Body::from_stream(stream::iter([Ok(buffer.into())]).chain(rest));
@@ -78,10 +80,28 @@ impl Payload {
     }
 }
 
-async fn read_chunk(chunks: &mut BodyDataStream) -> Result<Option<Bytes>, Problem> {
-    let stalled = |_| Problem(StatusCode::REQUEST_TIMEOUT, "the request's body stalled".into());
-    let chunk = timeout(STALL_TIMEOUT, chunks.next()).await.map_err(stalled)?;
-    chunk.transpose().map_err(|error| Problem(StatusCode::BAD_REQUEST, error.to_string()))
+/// A body that fails if it stalls or exceeds its limit.
+struct Chunks {
+    stream: BodyDataStream,
+    read: u64,
+    limit: u64,
+}
+
+impl Chunks {
+    async fn next(&mut self) -> Result<Option<Bytes>, Problem> {
+        if self.read.saturating_add(HttpBody::size_hint(&self.stream).lower()) > self.limit {
+            let text =
+                format!("the request's body is too large: the limit is {} bytes", self.limit);
+            return Err(Problem(StatusCode::PAYLOAD_TOO_LARGE, text));
+        }
+        let stalled = |_| Problem(StatusCode::REQUEST_TIMEOUT, "the request's body stalled".into());
+        let chunk = timeout(STALL_TIMEOUT, self.stream.next()).await.map_err(stalled)?;
+        let chunk = chunk
+            .transpose()
+            .map_err(|error| Problem(StatusCode::BAD_REQUEST, error.to_string()))?;
+        self.read += chunk.as_ref().map_or(0, Bytes::len) as u64;
+        Ok(chunk)
+    }
 }
 
 /// A stream that keeps its first bytes.

@@ -49,6 +49,8 @@ pub struct Reading {
 pub struct Capacity {
     memory_limit: u64,
     pub max_command: u32,
+    /// Larger than a command, as JSON and Base64 make it.
+    pub max_body: u64,
     /// The bytes of the commands that are being replicated.
     pub commands: Semaphore,
     /// The bytes of the request bodies that the node and its handlers may be holding.
@@ -71,6 +73,7 @@ impl Capacity {
         Self {
             memory_limit,
             max_command,
+            max_body: 2 * u64::from(max_command),
             commands: Semaphore::new(max_command as usize),
             bodies: Arc::new(Semaphore::new(2 * max_command as usize)),
             gauge: Mutex::default(),

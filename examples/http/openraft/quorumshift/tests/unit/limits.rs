@@ -65,6 +65,21 @@ async fn large_body_waits_for_the_budget_but_a_small_one_does_not() {
 }
 
 #[tokio::test]
+async fn body_above_its_limit_is_refused_even_if_its_length_is_unknown() {
+    let capacity = Capacity::new(Some(128 * MIB));
+    let upload = async |mebibytes| {
+        let chunks = (0..mebibytes).map(|_| Ok::<_, String>(vec![0; MIB as usize]));
+        let body = Body::from_stream(futures_util::stream::iter(chunks));
+        let (mut payload, _reservation) = Payload::read(body, &capacity).await.unwrap();
+        to_bytes(payload.take().unwrap(), usize::MAX).await
+    };
+    assert!(upload(8).await.is_ok());
+    assert!(upload(9).await.is_err());
+    let declared = Payload::read(Body::from(vec![0; 9 * MIB as usize]), &capacity).await;
+    assert_eq!(declared.err().unwrap().0, 413);
+}
+
+#[tokio::test]
 async fn stream_is_sent_again_only_if_its_start_was_recorded() {
     let mut small = Payload::record(Body::from("hello"));
     let mut first = small.take().unwrap().into_data_stream();
