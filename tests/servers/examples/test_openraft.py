@@ -71,6 +71,7 @@ def test_the_example_passes_clippy_and_rustfmt():
 @pytest.mark.seam("raft-package")
 @pytest.mark.timeout(900)
 def test_the_crates_unit_tests_pass():
+    """``run_cargo`` raises if a test fails."""
     run_cargo("test", "--locked", "--workspace", "--test", "unit")
 
 
