@@ -36,7 +36,7 @@ _CLI_ONLY_MODULES = (
     "guard/commands.py",
     "guard/operator_overrides.py",
     "servers/declared/only_copy.py",
-    "usecases/deployment_stopper.py",
+    "usecases/deployment/deployment_stopper.py",
 )
 """Other modules that only the CLI or a CDK app loads."""
 

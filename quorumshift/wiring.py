@@ -68,35 +68,35 @@ if TYPE_CHECKING:
     from quorumshift.ports.tasks import TaskDiscovery
     from quorumshift.ports.traffic import Probe
     from quorumshift.servers.base import ServerKind
-    from quorumshift.usecases.approvals import ApprovalGate, Approver
-    from quorumshift.usecases.backup_test import BackupTest
-    from quorumshift.usecases.blue_repair import BlueRepair
-    from quorumshift.usecases.bootstrap import Bootstrapper
-    from quorumshift.usecases.client_check import LeaderTrial
-    from quorumshift.usecases.cluster_warnings import ClusterWarnings
-    from quorumshift.usecases.command_steps import CommandSteps
-    from quorumshift.usecases.custom_checks import CustomCheckRunner, MetricAnalyzer
-    from quorumshift.usecases.default_trial import DefaultTrial
-    from quorumshift.usecases.deployment_stopper import DeploymentStopper
-    from quorumshift.usecases.ending import Finalizer, TrafficMeter
-    from quorumshift.usecases.handover import Handover
-    from quorumshift.usecases.hook_checks import HookChecks
-    from quorumshift.usecases.maintenance import Maintainer
-    from quorumshift.usecases.observer import Observer
-    from quorumshift.usecases.overwriter import Overwriter
-    from quorumshift.usecases.ownership import Ownership
-    from quorumshift.usecases.periodic import Alerter, PeriodicReconciler
-    from quorumshift.usecases.poll_deployment import DeploymentMonitor
-    from quorumshift.usecases.pre_deploy import PreDeploySteps
-    from quorumshift.usecases.preflight import Preflight
-    from quorumshift.usecases.reconcile import NodeReplacer, Reconciler
-    from quorumshift.usecases.recover import QuorumRecovery
-    from quorumshift.usecases.recovery_lock import RecoveryLock
-    from quorumshift.usecases.restore_checks import RestoreChecks
-    from quorumshift.usecases.route_repair import RouteRepair
-    from quorumshift.usecases.routing_check import RoutingCheck
-    from quorumshift.usecases.snapshots import SnapshotSaver
-    from quorumshift.usecases.vote_locks import VoteLocks
+    from quorumshift.usecases.backups.backup_test import BackupTest
+    from quorumshift.usecases.backups.snapshots import SnapshotSaver
+    from quorumshift.usecases.cluster.handover import Handover
+    from quorumshift.usecases.cluster.observer import Observer
+    from quorumshift.usecases.cluster.vote_locks import VoteLocks
+    from quorumshift.usecases.deployment.approvals import ApprovalGate, Approver
+    from quorumshift.usecases.deployment.blue_repair import BlueRepair
+    from quorumshift.usecases.deployment.client_check import LeaderTrial
+    from quorumshift.usecases.deployment.command_steps import CommandSteps
+    from quorumshift.usecases.deployment.custom_checks import CustomCheckRunner, MetricAnalyzer
+    from quorumshift.usecases.deployment.default_trial import DefaultTrial
+    from quorumshift.usecases.deployment.deployment_stopper import DeploymentStopper
+    from quorumshift.usecases.deployment.ending import Finalizer, TrafficMeter
+    from quorumshift.usecases.deployment.hook_checks import HookChecks
+    from quorumshift.usecases.deployment.ownership import Ownership
+    from quorumshift.usecases.deployment.poll_deployment import DeploymentMonitor
+    from quorumshift.usecases.deployment.pre_deploy import PreDeploySteps
+    from quorumshift.usecases.deployment.preflight import Preflight
+    from quorumshift.usecases.deployment.routing_check import RoutingCheck
+    from quorumshift.usecases.recovery.overwriter import Overwriter
+    from quorumshift.usecases.recovery.recover import QuorumRecovery
+    from quorumshift.usecases.recovery.recovery_lock import RecoveryLock
+    from quorumshift.usecases.recovery.restore_checks import RestoreChecks
+    from quorumshift.usecases.repairs.bootstrap import Bootstrapper
+    from quorumshift.usecases.repairs.cluster_warnings import ClusterWarnings
+    from quorumshift.usecases.repairs.maintenance import Maintainer
+    from quorumshift.usecases.repairs.periodic import Alerter, PeriodicReconciler
+    from quorumshift.usecases.repairs.reconcile import NodeReplacer, Reconciler
+    from quorumshift.usecases.repairs.route_repair import RouteRepair
 
 _STOP_SECONDS = 3
 """How long a stop waits for each response of the log that records who requested it."""
@@ -206,7 +206,7 @@ class Wiring:
 
     @cached_property
     def observer(self) -> Observer:
-        from quorumshift.usecases.observer import Observer
+        from quorumshift.usecases.cluster.observer import Observer
 
         is_blue_green = bool(self.engine.hooks)
         return Observer(
@@ -231,7 +231,7 @@ class Wiring:
 
     @cached_property
     def locks(self) -> VoteLocks:
-        from quorumshift.usecases.vote_locks import VoteLocks
+        from quorumshift.usecases.cluster.vote_locks import VoteLocks
 
         return VoteLocks(self.observer, self.protection, self.policy)
 
@@ -307,7 +307,7 @@ class Wiring:
 
     @cached_property
     def alerter(self) -> Alerter:
-        from quorumshift.usecases.periodic import Alerter
+        from quorumshift.usecases.repairs.periodic import Alerter
 
         return Alerter(self.messages.service, self.notifier, self.sent)
 
@@ -343,7 +343,7 @@ class Wiring:
         )
         from quorumshift.domain.maintenance.plan import Circumstances
         from quorumshift.domain.request.freeze import why_frozen
-        from quorumshift.usecases.maintenance import Maintainer
+        from quorumshift.usecases.repairs.maintenance import Maintainer
 
         settings, clock = self.settings, self.clock
         region, account = self.locate("deploy").split(":")[3:5]
@@ -402,20 +402,20 @@ class Wiring:
     @cached_property
     def replacer(self) -> NodeReplacer:
         from quorumshift.adapters.aws.ecs.service import EcsServiceSize
-        from quorumshift.usecases.reconcile import NodeReplacer
+        from quorumshift.usecases.repairs.reconcile import NodeReplacer
 
         return NodeReplacer(EcsServiceSize(*self.context.ecs_service), self.scaling)
 
     @cached_property
     def preflight(self) -> Preflight:
-        from quorumshift.usecases.preflight import Preflight
+        from quorumshift.usecases.deployment.preflight import Preflight
 
         return Preflight(self.deployments, self.handovers, self.clock)
 
     @cached_property
     def handover(self) -> Handover:
         from quorumshift.adapters.aws.ecs.service import EcsServiceSize
-        from quorumshift.usecases.handover import Handover
+        from quorumshift.usecases.cluster.handover import Handover
 
         return Handover(
             self.observer,
@@ -443,7 +443,7 @@ class Wiring:
 
     @cached_property
     def blue_repair(self) -> BlueRepair:
-        from quorumshift.usecases.blue_repair import BlueRepair
+        from quorumshift.usecases.deployment.blue_repair import BlueRepair
 
         return BlueRepair(
             self.observer,
@@ -457,7 +457,7 @@ class Wiring:
 
     @cached_property
     def monitor(self) -> DeploymentMonitor:
-        from quorumshift.usecases.poll_deployment import DeploymentMonitor
+        from quorumshift.usecases.deployment.poll_deployment import DeploymentMonitor
 
         return DeploymentMonitor(
             observer=self.observer,
@@ -484,7 +484,7 @@ class Wiring:
 
     def _analyzer(self) -> MetricAnalyzer:
         from quorumshift.adapters.aws.checks import CloudWatchMetrics
-        from quorumshift.usecases.custom_checks import MetricAnalyzer
+        from quorumshift.usecases.deployment.custom_checks import MetricAnalyzer
 
         return MetricAnalyzer(
             checks=self.metric_checks,
@@ -500,7 +500,7 @@ class Wiring:
         """Whether the deployment passed the team's metric checks. Raises ``Transient``."""
         if not self.metric_checks:
             return True
-        from quorumshift.usecases.custom_checks import votes_may_move
+        from quorumshift.usecases.deployment.custom_checks import votes_may_move
 
         return votes_may_move(deployment, self.evidence())
 
@@ -513,7 +513,7 @@ class Wiring:
             return None
         from quorumshift.adapters.aws.checks import LambdaCheckFunctions
         from quorumshift.adapters.http_probe import HttpProbe
-        from quorumshift.usecases.custom_checks import CustomCheckRunner
+        from quorumshift.usecases.deployment.custom_checks import CustomCheckRunner
 
         return CustomCheckRunner(
             checks=asked,
@@ -528,7 +528,7 @@ class Wiring:
     @cached_property
     def pre_deploy_steps(self) -> PreDeploySteps:
         from quorumshift.adapters.aws.checks import LambdaCheckFunctions
-        from quorumshift.usecases.pre_deploy import PreDeploySteps
+        from quorumshift.usecases.deployment.pre_deploy import PreDeploySteps
 
         return PreDeploySteps(
             steps=tuple(check for check in self.settings.checks if check.is_pre_deploy),
@@ -543,7 +543,7 @@ class Wiring:
 
     @cached_property
     def command_steps(self) -> CommandSteps:
-        from quorumshift.usecases.command_steps import CommandSteps
+        from quorumshift.usecases.deployment.command_steps import CommandSteps
 
         steps = tuple(check for check in self.settings.checks if check.is_pre_deploy)
         return CommandSteps(steps, self._step_tasks, self.ownership, self.clock)
@@ -565,7 +565,7 @@ class Wiring:
     def recovery_lock(self, name_table: Callable[[str], str]) -> RecoveryLock:
         """Return the lock in the table that ``name_table`` names after the service."""
         from quorumshift.adapters.aws.table import DynamoTable
-        from quorumshift.usecases.recovery_lock import RecoveryLock
+        from quorumshift.usecases.recovery.recovery_lock import RecoveryLock
 
         client = self.client("dynamodb", _TABLE_SECONDS)
         return RecoveryLock(DynamoTable(client, name_table(self.settings.store)), self.clock)
@@ -576,7 +576,7 @@ class Wiring:
         from quorumshift.config.checks import list_command_timeouts
         from quorumshift.config.settings import owner_table
         from quorumshift.domain.deployment.ownership import MAX_FUNCTION_STEPS_SECONDS
-        from quorumshift.usecases.ownership import Ownership
+        from quorumshift.usecases.deployment.ownership import Ownership
 
         table = DynamoTable(
             self.client("dynamodb", _TABLE_SECONDS), owner_table(self.settings.store)
@@ -599,7 +599,7 @@ class Wiring:
 
     @cached_property
     def snapshots(self) -> SnapshotSaver:
-        from quorumshift.usecases.snapshots import SnapshotSaver
+        from quorumshift.usecases.backups.snapshots import SnapshotSaver
 
         source = self.server_kind.snapshots(self.settings, self.access)
         return SnapshotSaver(self.observer, source, self._saved, self.policy, self._cut_offs)
@@ -630,7 +630,7 @@ class Wiring:
 
     @cached_property
     def finalizer(self) -> Finalizer:
-        from quorumshift.usecases.ending import Finalizer
+        from quorumshift.usecases.deployment.ending import Finalizer
 
         return Finalizer(
             observer=self.observer,
@@ -650,14 +650,14 @@ class Wiring:
 
     @cached_property
     def traffic_meter(self) -> TrafficMeter:
-        from quorumshift.usecases.ending import TrafficMeter
+        from quorumshift.usecases.deployment.ending import TrafficMeter
 
         return TrafficMeter(self._production_listener, self.service, self.clock)
 
     @cached_property
     def routing_check(self) -> RoutingCheck:
         from quorumshift.adapters.aws.ecs.service import describe
-        from quorumshift.usecases.routing_check import RoutingCheck
+        from quorumshift.usecases.deployment.routing_check import RoutingCheck
 
         return RoutingCheck(
             lambda: self._production_listener.read_routings(describe(*self.context.ecs_service)),
@@ -670,7 +670,7 @@ class Wiring:
     def _route_repair(self) -> RouteRepair:
         from quorumshift.adapters.aws.ecs.service import describe
         from quorumshift.adapters.aws.listeners import ListenerReader, set_actions
-        from quorumshift.usecases.route_repair import RouteRepair
+        from quorumshift.usecases.repairs.route_repair import RouteRepair
 
         elbv2 = self.client("elbv2")
 
@@ -696,7 +696,7 @@ class Wiring:
             return ""
         from quorumshift.adapters.aws.ecs.service import describe
         from quorumshift.adapters.aws.listeners import find_green_groups
-        from quorumshift.usecases.routing_check import ShiftCheck
+        from quorumshift.usecases.deployment.routing_check import ShiftCheck
 
         return ShiftCheck(
             lambda: self._production_listener.read_routings({}),
@@ -713,7 +713,7 @@ class Wiring:
         from quorumshift.adapters.aws.bootstrap_table import BootstrapTable
         from quorumshift.adapters.control_port import BootstrapPort
         from quorumshift.config.settings import bootstrap_table
-        from quorumshift.usecases.bootstrap import Bootstrapper
+        from quorumshift.usecases.repairs.bootstrap import Bootstrapper
 
         return Bootstrapper(
             service=self.messages.service,
@@ -726,7 +726,7 @@ class Wiring:
         )
 
     def _reconciler(self) -> Reconciler:
-        from quorumshift.usecases.reconcile import Reconciler
+        from quorumshift.usecases.repairs.reconcile import Reconciler
 
         return Reconciler(self.handover, self.handovers, self.dialect, self.policy)
 
@@ -734,8 +734,8 @@ class Wiring:
     def periodic_reconciler(self) -> PeriodicReconciler:
         from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsFollowers
         from quorumshift.domain.handover.cluster_analysis import analyse_cluster
-        from quorumshift.usecases.maintenance import build_redeploy_request
-        from quorumshift.usecases.periodic import PeriodicReconciler
+        from quorumshift.usecases.repairs.maintenance import build_redeploy_request
+        from quorumshift.usecases.repairs.periodic import PeriodicReconciler
 
         steps, settings = self.client("stepfunctions"), self.settings
         return PeriodicReconciler(
@@ -785,7 +785,7 @@ class Wiring:
 
     @property
     def warnings(self) -> ClusterWarnings:
-        from quorumshift.usecases.cluster_warnings import ClusterWarnings
+        from quorumshift.usecases.repairs.cluster_warnings import ClusterWarnings
 
         certificates = None
         if self.access.speaks_tls:
@@ -804,7 +804,10 @@ class Wiring:
 
     @cached_property
     def recovery(self) -> QuorumRecovery:
-        from quorumshift.usecases.recover import QuorumRecovery, find_running_empty_deployment
+        from quorumshift.usecases.recovery.recover import (
+            QuorumRecovery,
+            find_running_empty_deployment,
+        )
 
         return QuorumRecovery(
             observer=self.observer,
@@ -834,7 +837,7 @@ class Wiring:
     @property
     def _restore_checks(self) -> RestoreChecks | None:
         from quorumshift.adapters.control_port import RecoveryPort
-        from quorumshift.usecases.restore_checks import RestoreChecks
+        from quorumshift.usecases.recovery.restore_checks import RestoreChecks
 
         if not (self.settings.snapshots and self.settings.recovery_port):
             return None
@@ -853,7 +856,10 @@ class Wiring:
     @property
     def _overwriter(self) -> Overwriter | None:
         from quorumshift.adapters.aws.ecs.service import EcsServiceSize
-        from quorumshift.usecases.overwriter import Overwriter, describe_deployment_activity
+        from quorumshift.usecases.recovery.overwriter import (
+            Overwriter,
+            describe_deployment_activity,
+        )
 
         tasks = self.recovery_port
         if not (tasks and self.settings.snapshots and hasattr(self.raft, "fence")):
@@ -876,7 +882,7 @@ class Wiring:
     @cached_property
     def approval_gate(self) -> ApprovalGate:
         from quorumshift.domain.messages.console import link_to_dashboard
-        from quorumshift.usecases.approvals import ApprovalGate
+        from quorumshift.usecases.deployment.approvals import ApprovalGate
 
         settings = self.settings
         link = link_to_dashboard(settings.dashboard, settings.deploy, by_region=settings.by_region)
@@ -905,7 +911,7 @@ class Wiring:
 
     @cached_property
     def approver(self) -> Approver:
-        from quorumshift.usecases.approvals import Approver
+        from quorumshift.usecases.deployment.approvals import Approver
 
         answers, then = self.engine.hook_answers(self.client), self.messages.after_approval
         return Approver(self.evidence(), answers, self.handovers, self.clock, then)
@@ -926,8 +932,8 @@ class Wiring:
         """Tests a green leader, or is ``None`` unless the team writes the server."""
         if not self.server_kind.is_own_code:
             return None
-        from quorumshift.usecases.client_check import LeaderTrial
-        from quorumshift.usecases.trial_requests import TrialRequests
+        from quorumshift.usecases.deployment.client_check import LeaderTrial
+        from quorumshift.usecases.deployment.trial_requests import TrialRequests
 
         settings = self.settings
         requests = TrialRequests(
@@ -942,7 +948,7 @@ class Wiring:
     @property
     def _default_trial(self) -> DefaultTrial | None:
         """Tests a team's own HTTP server, unless its trial path is more than the health check."""
-        from quorumshift.usecases.default_trial import DefaultTrial
+        from quorumshift.usecases.deployment.default_trial import DefaultTrial
 
         settings = self.settings
         path = settings.trial_path
@@ -958,7 +964,7 @@ class Wiring:
 
     @property
     def _backup_test(self) -> BackupTest | None:
-        from quorumshift.usecases.backup_test import BackupTest
+        from quorumshift.usecases.backups.backup_test import BackupTest
 
         if not self.restore_tester:
             return None
@@ -968,8 +974,12 @@ class Wiring:
     @cached_property
     def checks(self) -> HookChecks:
         from quorumshift.adapters.aws.checks import CloudWatchMetrics
-        from quorumshift.usecases.hook_checks import HookChecks, LoadTestSettings, ServiceEndpoints
-        from quorumshift.usecases.listener_switch import ListenerSwitch
+        from quorumshift.usecases.deployment.hook_checks import (
+            HookChecks,
+            LoadTestSettings,
+            ServiceEndpoints,
+        )
+        from quorumshift.usecases.deployment.listener_switch import ListenerSwitch
 
         settings = self.settings
         probe = self._trial_probe
@@ -1033,7 +1043,7 @@ class Wiring:
         observe: Callable[[str], ClusterObservation],
         notify: Callable[[str], None],
     ) -> DeploymentStopper:
-        from quorumshift.usecases.deployment_stopper import DeploymentStopper
+        from quorumshift.usecases.deployment.deployment_stopper import DeploymentStopper
 
         impatient = self.context._replace(client=lambda name, *_: self.client(name, _STOP_SECONDS))
         return (self.engine.stopper_class() or DeploymentStopper)(

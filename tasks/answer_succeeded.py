@@ -7,7 +7,7 @@ from quorumshift.domain.deployment.progress import UNSENT
 from quorumshift.domain.execution_state import HandoverState
 from quorumshift.domain.handover.steps import RETURNED, HandoverInput
 from quorumshift.domain.snapshots.restore_test import UNCHECKED
-from quorumshift.usecases.hooks import HookInvocation, record_result
+from quorumshift.usecases.deployment.hooks import HookInvocation, record_result
 from tasks.wiring import answers_ping, evidence, hook_answers, retry_budget, wiring
 
 

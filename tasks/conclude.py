@@ -8,8 +8,8 @@ from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.execution_state import HandoverState
 from quorumshift.domain.handover.steps import HandoverInput, awaits_answer
 from quorumshift.logs import logger
-from quorumshift.usecases.hooks import HookInvocation, send_result
-from quorumshift.usecases.plan import Conclusion, build_hook_failure, conclude_handover
+from quorumshift.usecases.cluster.plan import Conclusion, build_hook_failure, conclude_handover
+from quorumshift.usecases.deployment.hooks import HookInvocation, send_result
 from tasks.wiring import answers_ping, evidence, hook_answers, retry_budget, wiring
 
 

@@ -6,7 +6,7 @@ from quorumshift.domain.deployment.empty_start import move_approval_before_traff
 from quorumshift.domain.deployment.metadata import build_metadata
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import to_json
-from quorumshift.usecases.required_safeguards import may_roll_back
+from quorumshift.usecases.deployment.required_safeguards import may_roll_back
 from tasks.wiring import answers_ping, wiring
 
 

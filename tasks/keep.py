@@ -14,7 +14,7 @@ from quorumshift.domain.reconciler.gaps import (
 )
 from quorumshift.domain.serialization import to_json
 from quorumshift.logs import emit_metrics, logger
-from quorumshift.usecases.periodic import PeriodicResult
+from quorumshift.usecases.repairs.periodic import PeriodicResult
 from tasks.wiring import answers_ping, retry_budget, wiring
 
 

@@ -5,7 +5,7 @@ from typing import Any
 from quorumshift.domain.deployment.stop_records import build_preemption_record
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import to_json
-from quorumshift.usecases.make_room import Preemption, Preemptor
+from quorumshift.usecases.deployment.make_room import Preemption, Preemptor
 from tasks.wiring import answers_ping, wiring
 
 

@@ -26,8 +26,8 @@ from quorumshift.names import (
     TRY_HEALTH_CHECK,
     VARIABLES,
 )
-from quorumshift.usecases.client_check import find_failing_voter
-from quorumshift.usecases.handover import apply_rollback_overrides, excuse_accepted_alarms
+from quorumshift.usecases.cluster.handover import apply_rollback_overrides, excuse_accepted_alarms
+from quorumshift.usecases.deployment.client_check import find_failing_voter
 from tasks.wiring import answers_ping, evidence, wiring
 
 type Query = Callable[[Any], dict[str, Any]]
@@ -160,7 +160,7 @@ def _try_client_secret(secret: dict[str, str]) -> dict[str, Any]:
 
 def _report_missing_endpoint(_: object) -> dict[str, Any]:
     """Tell ``install`` whether the running version has what ``raft.checksums`` requires."""
-    from quorumshift.usecases.backup_test import find_missing_endpoint
+    from quorumshift.usecases.backups.backup_test import find_missing_endpoint
 
     app = wiring()
     tester, cluster = app.restore_tester, app.observer.observe(deployment=None)

@@ -8,7 +8,7 @@ from quorumshift.domain.execution_state import HandoverState
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.serialization import to_json
 from quorumshift.logs import logger
-from quorumshift.usecases.plan import find_unknown_member_removal, plan_next_step
+from quorumshift.usecases.cluster.plan import find_unknown_member_removal, plan_next_step
 from tasks.wiring import answers_ping, wiring
 
 if TYPE_CHECKING:

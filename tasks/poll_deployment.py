@@ -11,7 +11,7 @@ from quorumshift.domain.deployment.poll import (
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import to_json
 from quorumshift.logs import emit_metrics, logger
-from quorumshift.usecases.poll_deployment import PollIntervals
+from quorumshift.usecases.deployment.poll_deployment import PollIntervals
 from tasks.wiring import answers_ping, wiring
 
 

@@ -5,7 +5,7 @@ from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import to_json
-from quorumshift.usecases.poll_deployment import PollIntervals, RollbackStatus
+from quorumshift.usecases.deployment.poll_deployment import PollIntervals, RollbackStatus
 from tasks.wiring import answers_ping, wiring
 
 

@@ -5,7 +5,7 @@ from typing import Any
 from quorumshift.domain.maintenance.notices import HEALTH
 from quorumshift.domain.messages.notice import build_unreconciled_notice
 from quorumshift.logs import logger
-from quorumshift.usecases.reconcile import Reconciler
+from quorumshift.usecases.repairs.reconcile import Reconciler
 from tasks.wiring import answers_ping, retry_budget, wiring
 
 

@@ -17,8 +17,8 @@ from quorumshift.domain.recovery.quorum_recovery import (
 from quorumshift.domain.serialization import to_json
 from quorumshift.domain.snapshots.occasions import RESTORES_JOURNAL, RestoreChoice
 from quorumshift.logs import logger
-from quorumshift.usecases.recover import QuorumRecovery
-from quorumshift.usecases.recovery_lock import RecoveryLock
+from quorumshift.usecases.recovery.recover import QuorumRecovery
+from quorumshift.usecases.recovery.recovery_lock import RecoveryLock
 from tasks.wiring import answers_ping, wiring
 
 

@@ -4,8 +4,8 @@ from typing import Any
 
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.usecases.revisions import RevisionChooser, register_revision
-from quorumshift.usecases.serving_image import SKIP_REFUSAL, is_serving_image
+from quorumshift.usecases.deployment.revisions import RevisionChooser, register_revision
+from quorumshift.usecases.deployment.serving_image import SKIP_REFUSAL, is_serving_image
 from tasks.wiring import answers_ping, wiring
 
 

@@ -10,7 +10,7 @@ from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.identity import Identity
 from quorumshift.domain.snapshots.occasions import FINAL_FOLDER, build_snapshot_key
 from quorumshift.domain.snapshots.retention import DAILY
-from quorumshift.usecases.scheduled_snapshots import BackupRecord, ScheduledSnapshots
+from quorumshift.usecases.backups.scheduled_snapshots import BackupRecord, ScheduledSnapshots
 from tasks.wiring import answers_ping, wiring
 
 CLEANUP_SECONDS = 30

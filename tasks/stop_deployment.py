@@ -4,7 +4,7 @@ from typing import Any
 
 from quorumshift.domain.deployment.poll import DeploymentObservation
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.usecases.missing_rollback import confirm_no_rollback
+from quorumshift.usecases.cluster.missing_rollback import confirm_no_rollback
 from tasks.wiring import answers_ping, wiring
 
 

@@ -6,8 +6,8 @@ from typing import Any
 from quorumshift.domain.errors import DeploymentRefused
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.request.request import PREVIOUS
-from quorumshift.usecases.stack_settings import explain_uninstalled_settings
-from quorumshift.usecases.validate_request import RequestValidator
+from quorumshift.usecases.deployment.stack_settings import explain_uninstalled_settings
+from quorumshift.usecases.deployment.validate_request import RequestValidator
 from tasks.wiring import answers_ping, wiring
 
 
@@ -35,7 +35,7 @@ def validate(
     ):
         raise DeploymentRefused(refusal)  # before a build starts, or a deployment is replaced
     if data["request"].get("taskDefinition") == PREVIOUS and "skipped" not in data:
-        from quorumshift.usecases.needless_rollback import refuse_needless_rollback
+        from quorumshift.usecases.deployment.needless_rollback import refuse_needless_rollback
 
         initiator, serving = data["request"]["initiator"], app.definitions.live()
         refuse_needless_rollback(

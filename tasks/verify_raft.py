@@ -3,8 +3,8 @@
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.usecases.required_safeguards import require_safeguards_for_revision
-from quorumshift.usecases.verify_raft import RaftVerifier
+from quorumshift.usecases.deployment.required_safeguards import require_safeguards_for_revision
+from quorumshift.usecases.deployment.verify_raft import RaftVerifier
 from tasks.wiring import answers_ping, data_search, wiring
 
 

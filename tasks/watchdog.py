@@ -5,8 +5,8 @@ from typing import Any
 
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.execution_state import CaughtError
-from quorumshift.usecases.hooks import HookInvocation, send_result
-from quorumshift.usecases.watchdog import EndedExecution, Watchdog, build_crash_result
+from quorumshift.usecases.deployment.hooks import HookInvocation, send_result
+from quorumshift.usecases.repairs.watchdog import EndedExecution, Watchdog, build_crash_result
 from tasks.wiring import answers_ping, evidence, hook_answers, retry_budget, wiring
 
 

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from quorumshift.engines.base import Engine
     from quorumshift.ports.deployments import Evidence, HookAnswers
     from quorumshift.ports.tasks import RunningServers
-    from quorumshift.usecases.data_search import DataSearch
+    from quorumshift.usecases.deployment.data_search import DataSearch
     from quorumshift.usecases.retries import RetryBudget
 
 Handler = Callable[[dict[str, Any], object], dict[str, Any]]
@@ -109,7 +109,7 @@ def evidence() -> Evidence:
 
 def data_search() -> DataSearch:
     """Build the search for Raft data on the service's tasks."""
-    from quorumshift.usecases.data_search import DataSearch
+    from quorumshift.usecases.deployment.data_search import DataSearch
 
     app = wiring()
     list_servers = cast("RunningServers", app.service).list_running_servers

@@ -24,7 +24,7 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Colour, R
 from quorumshift.domain.deployment.appspec import build_app_spec
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
-from quorumshift.usecases.observer import Observer as ProductObserver
+from quorumshift.usecases.cluster.observer import Observer as ProductObserver
 from quorumshift_rehearsal.load import Load
 from quorumshift_rehearsal.observer import Observer
 from quorumshift_rehearsal.options import Options

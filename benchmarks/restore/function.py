@@ -33,11 +33,11 @@ from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.servers.http.restore_test import HttpRestoreTester
 from quorumshift.servers.http.snapshots import HttpSnapshots
 from quorumshift.servers.http.standard import StandardRaft
-from quorumshift.usecases.backup_test import BackupTest
-from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.overwriter import Overwriter
-from quorumshift.usecases.restore_checks import RestoreChecks
-from quorumshift.usecases.snapshots import SnapshotSaver
+from quorumshift.usecases.backups.backup_test import BackupTest
+from quorumshift.usecases.backups.snapshots import SnapshotSaver
+from quorumshift.usecases.cluster.observer import Observer
+from quorumshift.usecases.recovery.overwriter import Overwriter
+from quorumshift.usecases.recovery.restore_checks import RestoreChecks
 
 BUCKET = "snapshots"
 _RECOVERY_PORT = 2381

@@ -86,7 +86,8 @@ class Build:
 
 @dataclass(frozen=True, slots=True)
 class RevisionChange:
-    """The task definitions (ARNs) before and after; see ``usecases.revisions.RevisionChoice``."""
+    """The task definitions (ARNs) before and after; see
+    ``usecases.deployment.revisions.RevisionChoice``."""
 
     old: str = field(default="", metadata=stored_as("from"))
     new: str = field(default="", metadata=stored_as("to"))
@@ -144,7 +145,8 @@ class CommandStep:
 @dataclass(frozen=True, slots=True)
 class Preempted:
     """The result of ``MakeRoom``, which stops a running ``deployment`` (an ID) in favour of this
-    one. ``stopped``: this execution stopped it. See ``usecases.make_room.Preemption``."""
+    one. ``stopped``: this execution stopped it. See
+    ``usecases.deployment.make_room.Preemption``."""
 
     decision: str = ""
     deployment: str = ""

@@ -50,7 +50,7 @@ from quorumshift.guard.service_requirements import (
     check_service_requirements,
     describe_risk_without_guard,
 )
-from quorumshift.usecases.deployment_stopper import (
+from quorumshift.usecases.deployment.deployment_stopper import (
     CREATION_TIMEOUT_SECONDS,
     POLL_PAUSE_SECONDS,
     DeploymentStopper,

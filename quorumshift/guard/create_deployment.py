@@ -25,7 +25,7 @@ from quorumshift.guard.model.events import Orphaned, Stopped, Updated
 from quorumshift.guard.model.payload_compaction import pack_cache
 from quorumshift.guard.model.record import DeploymentRecord, RecordStatus, derive_record_id
 from quorumshift.guard.model.services import EcsDeploymentRef, Services, primary_revisions
-from quorumshift.usecases.make_room import Preemption, PreemptionDecision
+from quorumshift.usecases.deployment.make_room import Preemption, PreemptionDecision
 
 
 def preempt_open_deployment(deployments: RollingDeployments, data: DeployState) -> Preemption:

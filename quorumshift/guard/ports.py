@@ -8,13 +8,13 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.policy import Capabilities
     from quorumshift.ports.deployments import AlarmReader, ExecutionSequence
     from quorumshift.ports.system import Topic
-    from quorumshift.usecases.bootstrap import Bootstrapper
-    from quorumshift.usecases.custom_checks import CustomCheckRunner
-    from quorumshift.usecases.handover import Handover
-    from quorumshift.usecases.maintenance import Maintainer
-    from quorumshift.usecases.observer import Observer
-    from quorumshift.usecases.reconcile import NodeReplacer
-    from quorumshift.usecases.snapshots import SnapshotSaver
+    from quorumshift.usecases.backups.snapshots import SnapshotSaver
+    from quorumshift.usecases.cluster.handover import Handover
+    from quorumshift.usecases.cluster.observer import Observer
+    from quorumshift.usecases.deployment.custom_checks import CustomCheckRunner
+    from quorumshift.usecases.repairs.bootstrap import Bootstrapper
+    from quorumshift.usecases.repairs.maintenance import Maintainer
+    from quorumshift.usecases.repairs.reconcile import NodeReplacer
 
 
 class Ports(Protocol):

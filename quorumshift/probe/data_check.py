@@ -39,7 +39,7 @@ from quorumshift.probe.nodes import Nodes
 from quorumshift.probe.sample_writes import TIMEOUT_SECONDS, SampleWrites
 from quorumshift.servers.base import NodeApi
 from quorumshift.servers.snapshots import CHUNK_BYTES
-from quorumshift.usecases.observer import retry_until
+from quorumshift.usecases.cluster.observer import retry_until
 
 _FIXES = {
     "forwarding": "have every node, member or not, forward requests to the leader, and check that "

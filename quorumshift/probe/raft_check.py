@@ -24,7 +24,7 @@ from quorumshift.domain.text import and_list
 from quorumshift.ports.raft import CheckedRaft
 from quorumshift.ports.system import Clock
 from quorumshift.servers.base import OWN_RAFT_PAGE, NodeApi
-from quorumshift.usecases.observer import compare_copies
+from quorumshift.usecases.cluster.observer import compare_copies
 
 NOBODY = "9007199254740881"
 """A Raft id that no member has, valid both as a number and as a string."""

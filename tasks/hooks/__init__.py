@@ -6,9 +6,9 @@ from typing import Any
 
 from quorumshift.domain.deployment.progress import WAS_STOPPED, DeploymentStatus, HookResult
 from quorumshift.engines.blue_green import Hook, require_blue_green
-from quorumshift.usecases.empty_start_checks import EmptyStartChecks
-from quorumshift.usecases.hook_checks import HookChecks
-from quorumshift.usecases.hooks import HookInvocation, record_result, run_hook
+from quorumshift.usecases.deployment.empty_start_checks import EmptyStartChecks
+from quorumshift.usecases.deployment.hook_checks import HookChecks
+from quorumshift.usecases.deployment.hooks import HookInvocation, record_result, run_hook
 from quorumshift.usecases.retries import RESERVE_SECONDS, describe_hook_deployment
 from quorumshift.wiring import Wiring
 from tasks.wiring import (

@@ -4,7 +4,7 @@ A deployment that needs an approval waits here, until the operator approves or r
 """
 
 from quorumshift.domain.deployment.progress import HookResult
-from quorumshift.usecases.hooks import HookInvocation
+from quorumshift.usecases.deployment.hooks import HookInvocation
 from quorumshift.wiring import Wiring
 from tasks.hooks import build_hook_handler, choose_checks
 

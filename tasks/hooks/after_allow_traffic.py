@@ -6,7 +6,7 @@ An engine that waits for the function's return value has its own protocol for th
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.progress import DeploymentStatus, HookResult
 from quorumshift.domain.errors import Transient
-from quorumshift.usecases.hooks import HookInvocation
+from quorumshift.usecases.deployment.hooks import HookInvocation
 from quorumshift.wiring import Wiring
 from tasks.hooks import build_hook_handler, choose_checks
 

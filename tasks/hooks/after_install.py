@@ -2,7 +2,7 @@
 own server must also test-restore the latest backup."""
 
 from quorumshift.domain.deployment.progress import HookResult
-from quorumshift.usecases.hooks import HookInvocation
+from quorumshift.usecases.deployment.hooks import HookInvocation
 from quorumshift.wiring import Wiring
 from tasks.hooks import build_hook_handler
 

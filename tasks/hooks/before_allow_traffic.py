@@ -1,7 +1,7 @@
 """Hook ``BeforeAllowTraffic``: checks the cluster, and that green runs what was asked for."""
 
 from quorumshift.domain.deployment.progress import HookResult
-from quorumshift.usecases.hooks import HookInvocation
+from quorumshift.usecases.deployment.hooks import HookInvocation
 from quorumshift.wiring import Wiring
 from tasks.hooks import build_hook_handler, choose_checks
 

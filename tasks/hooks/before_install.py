@@ -1,7 +1,7 @@
 """Hook ``BeforeInstall``: checks that the cluster is healthy and stable, and locks votes."""
 
 from quorumshift.domain.deployment.progress import HookResult
-from quorumshift.usecases.hooks import HookInvocation
+from quorumshift.usecases.deployment.hooks import HookInvocation
 from quorumshift.wiring import Wiring
 from tasks.hooks import build_hook_handler, choose_checks
 

@@ -11,7 +11,7 @@ from quorumshift.domain.serialization import from_json, get_mapping, to_json
 from quorumshift.guard.model.payload_compaction import pack_poll
 from quorumshift.guard.model.poll_state import WAIT, PollState
 from quorumshift.guard.stop_deployment import hold_if_stuck
-from quorumshift.usecases.poll_deployment import RollbackStatus
+from quorumshift.usecases.deployment.poll_deployment import RollbackStatus
 from tasks.rolling.wiring import advance_deployment, deployments
 from tasks.wiring import answers_ping, wiring
 

@@ -6,7 +6,7 @@ from typing import Any
 from quorumshift.domain.messages.notice import build_periodic_cleanup_notice
 from quorumshift.guard.migration import import_notices
 from quorumshift.names import IS_NEW_STACK, MIGRATE
-from quorumshift.usecases.maintenance import may_make_a_node_due
+from quorumshift.usecases.repairs.maintenance import may_make_a_node_due
 from quorumshift.usecases.retries import RetryBudget
 from tasks.rolling.wiring import deployments, reconcile
 from tasks.wiring import answers_ping, retry_budget, wiring

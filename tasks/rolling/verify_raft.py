@@ -9,7 +9,7 @@ from quorumshift.domain.serialization import to_json
 from quorumshift.guard.create_deployment import is_repair
 from quorumshift.guard.decisions.availability import can_deploy_while_unhealthy
 from quorumshift.guard.decisions.change.begin import describe_open_deployment
-from quorumshift.usecases.required_safeguards import require_environment_for_revision
+from quorumshift.usecases.deployment.required_safeguards import require_environment_for_revision
 from tasks.rolling.wiring import deployments, observe_cluster
 from tasks.verify_raft import handler as wait_until_healthy
 from tasks.wiring import answers_ping, wiring

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from quorumshift.guard.decisions.routines import Routine
     from quorumshift.guard.deployments import RollingDeployments
     from quorumshift.guard.observer import Observer
-    from quorumshift.usecases.periodic import PeriodicResult
+    from quorumshift.usecases.repairs.periodic import PeriodicResult
 
 
 def deployments(requester: DeployState | str = "guard", execution: str = "") -> RollingDeployments:
@@ -76,7 +76,7 @@ def reconcile(*, is_scheduled: bool, maintains: bool) -> PeriodicResult:
     """
     from quorumshift.guard.decisions import routines
     from quorumshift.guard.decisions.gaps import is_hold
-    from quorumshift.usecases.periodic import PeriodicResult
+    from quorumshift.usecases.repairs.periodic import PeriodicResult
 
     now = wiring().clock.now()
     invocation = Invocation(

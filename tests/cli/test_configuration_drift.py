@@ -21,7 +21,7 @@ from quorumshift.domain.request.preview import Preview
 from quorumshift.domain.request.request import Request
 from quorumshift.names import BLUE_GREEN_CONFIG_KEY, VARIABLES
 from quorumshift.report.model.execution import Revision
-from quorumshift.usecases.revisions import RevisionChoice
+from quorumshift.usecases.deployment.revisions import RevisionChoice
 from quorumshift_rehearsal.samples import ETCD
 from tasks import observe
 from tests.report.sample_status import RECORD

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
-from quorumshift.usecases.observer import Observer
+from quorumshift.usecases.cluster.observer import Observer
 from tests.crash.aws import ALARM
 from tests.docs import scenarios
 from tests.docs.scenarios import faults, shell

@@ -24,7 +24,7 @@ from quorumshift.domain.request.request import parse_request
 from tasks import register_task_definition
 from tests.config.files import MINIMAL_TOML
 from tests.github.push_inputs import compute_push_inputs
-from tests.usecases.revision_account import OWN_REPOSITORY, Account
+from tests.usecases.deployment.revision_account import OWN_REPOSITORY, Account
 
 BUILD = '[build]\nrepository = "https://github.com/team/app"\n'
 COMMIT = "b" * 32

@@ -30,7 +30,7 @@ from tests.crash.faults import read
 from tests.crash.functions import Clock
 from tests.crash.scripted import BLUE_1, BLUE_2, BLUE_3, GREEN_1
 from tests.report.schema_validation import parse_validated_json
-from tests.usecases.recovery import MemoryRestart, MemorySnapshots
+from tests.usecases.memory_recovery import MemoryRestart, MemorySnapshots
 
 pytestmark = pytest.mark.extended
 

@@ -19,7 +19,7 @@ from quorumshift.domain.cluster.replacement import REPLACEMENT_TIMEOUT_SECONDS, 
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.report.read.live_service import LiveService
-from quorumshift.usecases.observer import Observer
+from quorumshift.usecases.cluster.observer import Observer
 from quorumshift.wiring import Wiring
 from tests.cli.running import simulate_terminal_input
 from tests.config.files import PLAIN_HTTP_TOML

@@ -23,7 +23,7 @@ from quorumshift.report.render import history
 from quorumshift.report.render.record import describe_record_fields
 from quorumshift.wiring import Wiring
 from quorumshift_rehearsal.samples import ETCD
-from tests.usecases.stop_account import FAILED, STOP_REQUEST, Account, run_stop
+from tests.usecases.deployment.stop_account import FAILED, STOP_REQUEST, Account, run_stop
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from quorumshift import registry
 from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.engines.base import Context
-from quorumshift.usecases.approvals import Approver
+from quorumshift.usecases.deployment.approvals import Approver
 from tests.crash.aws import ALARM
 from tests.crash.faults import APPROVE, EVENTS, Fault
 from tests.crash.functions import Clock

@@ -13,7 +13,7 @@ from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.snapshots.restore_test import RestoreReply, RestoreStatus
 from quorumshift.report.read.blue_green import diagnose
 from quorumshift.servers.http.checksums import Checksum, compare_checksums
-from quorumshift.usecases.copy_checks import ROLLBACK_TEST_SECONDS, CopyChecks
+from quorumshift.usecases.cluster.copy_checks import ROLLBACK_TEST_SECONDS, CopyChecks
 from tests.crash.aws import ALARM
 from tests.crash.functions import Clock
 from tests.crash.scripted import BLUE, BLUE_1, BLUE_3, GREEN, GREEN_3, IMAGE, Scripted

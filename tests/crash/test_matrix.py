@@ -77,7 +77,7 @@ def test_matrix_injects_faults_into_every_lambda_function_not_tested_elsewhere()
     """A function that runs rarely, like the periodic reconciler, can drop out of the matrix
     unnoticed.
 
-    Only an operator invokes ``Recover`` (``tests/usecases/test_recover.py``), and
+    Only an operator invokes ``Recover`` (``tests/usecases/recovery/test_recover.py``), and
     ``SaveSnapshot`` needs snapshots to be enabled (``tests/servers/etcd/test_snapshots.py``). The
     last two need a pre-deploy step, and are tested in ``tests/workflows``.
     """

@@ -27,11 +27,11 @@ import quorumshift.domain.handover.iteration
 import quorumshift.domain.handover.locks
 import quorumshift.domain.handover.search.space
 import quorumshift.engines.codedeploy.groups
-import quorumshift.usecases.handover
-import quorumshift.usecases.hooks
-import quorumshift.usecases.poll_deployment
-import quorumshift.usecases.validate_request
-import quorumshift.usecases.watchdog
+import quorumshift.usecases.cluster.handover
+import quorumshift.usecases.deployment.hooks
+import quorumshift.usecases.deployment.poll_deployment
+import quorumshift.usecases.deployment.validate_request
+import quorumshift.usecases.repairs.watchdog
 import tasks.hooks
 import tasks.notify_rolling_back
 import tests.crash.calls
@@ -44,9 +44,9 @@ from quorumshift.domain.deployment.rollback import RollbackAssessment, RollbackD
 from quorumshift.domain.errors import DeploymentActive, Transient
 from quorumshift.domain.handover.steps import LockCover
 from quorumshift.engines.codedeploy.starter import CodeDeployStarter
-from quorumshift.usecases.ending import Finalizer, TrafficMeter
-from quorumshift.usecases.periodic import PeriodicReconciler
-from quorumshift.usecases.vote_locks import VoteLocks
+from quorumshift.usecases.cluster.vote_locks import VoteLocks
+from quorumshift.usecases.deployment.ending import Finalizer, TrafficMeter
+from quorumshift.usecases.repairs.periodic import PeriodicReconciler
 from tests.crash import machines
 from tests.crash.campaign import known_run, plain, run
 from tests.crash.faults import Fault, Schedule, read
@@ -122,14 +122,16 @@ def nothing_asks_how_it_ended(patch: Patch) -> None:
             return RollbackAssessment(RollbackDecision.REVERSE_HANDOVER, "its votes are astray")
         return original(observation)
 
-    patch.setattr("quorumshift.usecases.poll_deployment.assess_rollback", judge)
-    stop = quorumshift.usecases.poll_deployment.DeploymentMonitor.stop
+    patch.setattr("quorumshift.usecases.deployment.poll_deployment.assess_rollback", judge)
+    stop = quorumshift.usecases.deployment.poll_deployment.DeploymentMonitor.stop
 
     def always_stopped(*args: Any) -> Any:
         was_running, rollout = stop(*args)
         return was_running, replace(rollout, progress=DeploymentStatus.STOPPED)
 
-    patch.setattr("quorumshift.usecases.poll_deployment.DeploymentMonitor.stop", always_stopped)
+    patch.setattr(
+        "quorumshift.usecases.deployment.poll_deployment.DeploymentMonitor.stop", always_stopped
+    )
 
 
 def what_passes_is_not_waited_for(patch: Patch) -> None:
@@ -139,7 +141,7 @@ def what_passes_is_not_waited_for(patch: Patch) -> None:
     patch.setattr(
         machines, "definition", lambda name: definition if name == "deploy" else _definition(name)
     )
-    original = quorumshift.usecases.poll_deployment.DeploymentMonitor._observe_deployment
+    original = quorumshift.usecases.deployment.poll_deployment.DeploymentMonitor._observe_deployment
 
     def observe_without_retry(self: Any, *args: Any) -> Any:
         try:
@@ -148,7 +150,7 @@ def what_passes_is_not_waited_for(patch: Patch) -> None:
             raise OSError(str(error)) from error
 
     patch.setattr(
-        "quorumshift.usecases.poll_deployment.DeploymentMonitor._observe_deployment",
+        "quorumshift.usecases.deployment.poll_deployment.DeploymentMonitor._observe_deployment",
         observe_without_retry,
     )
 
@@ -212,7 +214,7 @@ def the_way_back_shrinks(patch: Patch) -> None:
 def the_watchdog_looks_once(patch: Patch) -> None:
     """Make the watchdog search only once, so that it misses a deployment that appears late."""
     patch.setattr(
-        quorumshift.usecases.watchdog,
+        quorumshift.usecases.repairs.watchdog,
         "find_deployment",
         lambda deployments, clock, execution, since, ended: deployments.find_by_execution(
             execution, since
@@ -250,7 +252,7 @@ def locks_of_others_are_given_back(patch: Patch) -> None:
 
 def hooks_take_an_error_of_aws_for_a_no(patch: Patch) -> None:
     """Fail a hook on one transient AWS error, which rolls the deployment back."""
-    original = quorumshift.usecases.hooks.run_hook
+    original = quorumshift.usecases.deployment.hooks.run_hook
 
     def run_hook_without_retry(name: str, *args: Any) -> Any:
         question, answers, evidence, check, timeout = args
@@ -278,7 +280,9 @@ def skipping_is_asked_for_once(patch: Patch) -> None:
 def the_pace_forgets_the_history(patch: Patch) -> None:
     """Poll every second, so that a long deployment exceeds the execution history quota."""
     patch.setattr(
-        quorumshift.usecases.validate_request, "choose_poll_seconds", lambda asked, loops: 1
+        quorumshift.usecases.deployment.validate_request,
+        "choose_poll_seconds",
+        lambda asked, loops: 1,
     )
 
 
@@ -358,7 +362,9 @@ def a_task_is_the_voter_whose_address_it_has(patch: Patch) -> None:
         ]
         return replace(observation, nodes=tuple(nodes))
 
-    patch.setattr("quorumshift.usecases.observer.build_cluster_observation", build_observation)
+    patch.setattr(
+        "quorumshift.usecases.cluster.observer.build_cluster_observation", build_observation
+    )
 
 
 def votes_are_locked_for_deployments_alone(patch: Patch) -> None:

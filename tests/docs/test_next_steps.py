@@ -79,6 +79,8 @@ def test_a_success_does_not_suggest_a_rollback(shell):
 @pytest.mark.parametrize("freeze", ["", "deployments are frozen"])
 def test_a_rollback_mentions_a_freeze_only_if_there_is_one(shell, freeze, monkeypatch):
     deploy(shell, "v2")
-    monkeypatch.setattr("quorumshift.usecases.validate_request.why_frozen", lambda *_: freeze)
+    monkeypatch.setattr(
+        "quorumshift.usecases.deployment.validate_request.why_frozen", lambda *_: freeze
+    )
     output = shell.run(0, "rollback")
     assert output.count("freeze overridden: a rollback") == (1 if freeze else 0)

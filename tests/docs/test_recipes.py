@@ -59,7 +59,7 @@ from tests.docs.shell import (
 )
 from tests.sample import DEFINITION, REPOSITORY, SETTINGS
 from tests.sample import DIGEST as V1
-from tests.usecases.recovery import MemoryRestart
+from tests.usecases.memory_recovery import MemoryRestart
 
 __all__ = ["faults", "shell"]
 EVERY_LAYOUT = (*GUARDED, *BLUE_GREEN)

@@ -29,14 +29,14 @@ from quorumshift.domain.snapshots.occasions import (
 from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.registry import server_kind
 from quorumshift.report.render.recovery import format_recovery_page
-from quorumshift.usecases.cluster_warnings import ClusterWarnings
-from quorumshift.usecases.periodic import Alerter
-from quorumshift.usecases.recover import QuorumRecovery
-from quorumshift.usecases.snapshots import SnapshotSaver
+from quorumshift.usecases.backups.snapshots import SnapshotSaver
+from quorumshift.usecases.recovery.recover import QuorumRecovery
+from quorumshift.usecases.repairs.cluster_warnings import ClusterWarnings
+from quorumshift.usecases.repairs.periodic import Alerter
 from tasks import keep
 from tests.domain.cluster_builder import cluster
-from tests.usecases.recovery import MemorySnapshots
-from tests.usecases.test_missing_checksums import verify
+from tests.usecases.backups.test_missing_checksums import verify
+from tests.usecases.memory_recovery import MemorySnapshots
 
 BLUE = ("b1", "b2", "b3")
 HALTED = ServerState(halted_at=90, is_halt_unacknowledged=True)

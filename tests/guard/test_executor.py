@@ -13,7 +13,7 @@ from quorumshift.guard.decisions.duties.reconciler import share_observation
 from quorumshift.guard.decisions.results import record_action_result
 from quorumshift.guard.executor import Executor
 from quorumshift.guard.model.actions import Bootstrap, ForgetBootstrap
-from quorumshift.usecases.bootstrap import Bootstrapper
+from quorumshift.usecases.repairs.bootstrap import Bootstrapper
 from tests.guard.contexts import build_reconciler_context
 from tests.guard.observations import build_observation
 

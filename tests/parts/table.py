@@ -107,7 +107,7 @@ UNIT = (
     # The longest jobs come first, so that the cores finish at about the same time.
     Row("unit", r"^tests/engines/rolling/", BACKGROUND, together),
     Row("unit", r"^tests/crash/rolling/", BACKGROUND, together),
-    Row("unit", r"^tests/(engines|usecases|workflows)/", BACKGROUND, together),
+    Row("unit", r"^tests/(engines|probe|usecases|workflows)/", BACKGROUND, together),
     Row("unit", r"^tests/crash/", BACKGROUND, together),
     Row("unit", r"^tests/service_lifecycle/", BACKGROUND, together),
     Row("unit", r"^tests/(domain|guard)/", BACKGROUND, together),
@@ -121,7 +121,9 @@ OTHERS = (
     Row("simulation", r"^tests/engines/rolling/test_(bad_days|commands)", BACKGROUND, together),
     Row("simulation", r"^tests/engines/rolling/test_(estimate|every_node|waiting)", BACKGROUND),
     Row("models", r"^tests/domain/", BACKGROUND),
-    Row("models", r"^tests/(config/|usecases/|workflows/|report/test_)", BACKGROUND, together),
+    Row(
+        "models", r"^tests/(config/|probe/|usecases/|workflows/|report/test_)", BACKGROUND, together
+    ),
     Row(
         "etcd-clients",
         r"^tests/etcd_clients/test_(deployments|heavy_load|moving|other|upgrade.py::test_the_manual)",

@@ -38,9 +38,9 @@ from quorumshift.report.read.execution import ExecutionData
 from quorumshift.report.read.execution_guard import GuardPoll
 from quorumshift.servers.http.hold import Note
 from quorumshift.updates.model import HealthCheck
-from quorumshift.usecases.make_room import Preemption
-from quorumshift.usecases.periodic import PeriodicResult
-from quorumshift.usecases.poll_deployment import RollbackStatus
+from quorumshift.usecases.deployment.make_room import Preemption
+from quorumshift.usecases.deployment.poll_deployment import RollbackStatus
+from quorumshift.usecases.repairs.periodic import PeriodicResult
 from quorumshift_rehearsal.result import Result
 
 COMMITTED_LIST = Path(__file__).with_suffix(".txt")

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from unittest.mock import patch
 
 from quorumshift.config import OwnCheck
-from quorumshift.usecases.stack_settings import StackSettings
+from quorumshift.usecases.deployment.stack_settings import StackSettings
 from tasks.wiring import wiring
 from tests.crash.aws import when
 from tests.crash.machines import DEPLOY, Execution

@@ -36,14 +36,14 @@ def test_the_seeds_cover_every_operation():
     ("target", "bug", "operation", "failure"),
     [
         pytest.param(
-            "quorumshift.usecases.revisions.RevisionChooser._keep_serving_image",
+            "quorumshift.usecases.deployment.revisions.RevisionChooser._keep_serving_image",
             lambda self, choice: choice,
             sequences.apply_settings,
             r"serving \[\('v1', 'changed",
             id="new settings bring back the first image",
         ),
         pytest.param(
-            "quorumshift.usecases.revisions.list_changed_settings",
+            "quorumshift.usecases.deployment.revisions.list_changed_settings",
             lambda *_: [],
             sequences.apply_settings,
             r"serving \[\('v2', 'initial",

@@ -14,7 +14,7 @@ import pytest
 from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
 from quorumshift.domain.cluster.unfinished_restore import UnfinishedRestore
 from quorumshift.domain.snapshots.backups import POSTPONED
-from quorumshift.usecases.observer import Observer
+from quorumshift.usecases.cluster.observer import Observer
 from tasks.wiring import wiring
 from tests.crash.scripted import ACCESS_DENIED, AFTER_BAKE, BLUE
 from tests.engines.rolling.daily_snapshots import DAYS_KEPT, HOUR, FakeSnapshots

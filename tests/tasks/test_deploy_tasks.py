@@ -27,7 +27,7 @@ from quorumshift.domain.errors import (
     Transient,
 )
 from quorumshift.names import HOOKS, Names
-from quorumshift.usecases.snapshots import SnapshotSaver
+from quorumshift.usecases.backups.snapshots import SnapshotSaver
 from tasks.wiring import wiring
 from tests.adapters.aws.api import make_client_error
 from tests.crash.scripted import (
@@ -45,7 +45,7 @@ from tests.crash.source import SOURCE
 from tests.sample import DEFINITION, DIGEST, EXECUTION, REPOSITORY
 from tests.tasks.conftest import ECS_ENGINE
 from tests.tasks.stubs import stub_revision
-from tests.usecases.recovery import MemorySnapshots
+from tests.usecases.memory_recovery import MemorySnapshots
 
 AFTER_VERIFY_RAFT = {"verification": {}}
 OLD_REVISION, NEW_REVISION = f"{DEFINITION}11", f"{DEFINITION}12"

@@ -7,7 +7,7 @@ import pytest
 from greenlet import getcurrent
 
 from quorumshift.domain.recovery.quorum_recovery import Recovered, RecoveryDecision, RecoveryPlan
-from quorumshift.usecases.recover import QuorumRecovery
+from quorumshift.usecases.recovery.recover import QuorumRecovery
 from tasks import release_locks
 from tasks.rolling import recover
 from tasks.rolling.wiring import deployments

@@ -10,10 +10,10 @@ from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.progress import DeploymentStatus
 from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
-from quorumshift.usecases.handover import Handover
-from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.reconcile import NodeReplacer
-from quorumshift.usecases.vote_locks import VoteLocks
+from quorumshift.usecases.cluster.handover import Handover
+from quorumshift.usecases.cluster.observer import Observer
+from quorumshift.usecases.cluster.vote_locks import VoteLocks
+from quorumshift.usecases.repairs.reconcile import NodeReplacer
 from tests.servers.memory_cluster import MemoryNode
 from tests.usecases.service import MemoryService
 

@@ -8,11 +8,11 @@ from moto import mock_aws
 
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.request import parse_request
-from quorumshift.usecases.serving_image import is_serving_image
+from quorumshift.usecases.deployment.serving_image import is_serving_image
 from tasks import register_task_definition
 from tests.service_lifecycle.simulation import SimulatedService
 from tests.tasks.stubs import build_invoke_response
-from tests.usecases.revision_account import OWN_REPOSITORY, Account
+from tests.usecases.deployment.revision_account import OWN_REPOSITORY, Account
 from tests.workflows.overlapping_releases import SCHEDULED_CANARY
 
 

@@ -74,7 +74,7 @@ def _verify(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.report.model.status import Verification
     from quorumshift.report.read.modes import choose_status_reader
     from quorumshift.report.render.status import format_verification
-    from quorumshift.usecases.observer import HealthWait
+    from quorumshift.usecases.cluster.observer import HealthWait
 
     live, wiring = service.live, service.wiring
     polls: list[ClusterState] = []

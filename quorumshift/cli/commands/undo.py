@@ -31,7 +31,7 @@ from quorumshift.report.read.modes import choose_forecaster
 if TYPE_CHECKING:
     from quorumshift.domain.messages.execution import Execution
     from quorumshift.guard.command_ports import RollingServices
-    from quorumshift.usecases.deployment_stopper import StopResult
+    from quorumshift.usecases.deployment.deployment_stopper import StopResult
 
 _EXECUTION_START_TIMEOUT_SECONDS = 660
 """How long to wait for a rollback's execution. An event normally starts it in seconds, and
@@ -67,7 +67,7 @@ def _run_stop(service: Service, options: argparse.Namespace) -> int:
     starts a new execution for the rollback, whose success is reported as ``ROLLED_BACK``.
     """
     from quorumshift.report.model.results import Stopped
-    from quorumshift.usecases.deployment_stopper import StopEffect
+    from quorumshift.usecases.deployment.deployment_stopper import StopEffect
 
     execution = service.execution(options.execution)
     rolling = service.wiring.node_by_node
@@ -123,7 +123,7 @@ def _warn_if_still_deploying(service: Service, result: StopResult) -> StopResult
     """Add a warning to ``result`` if no deployment was stopped, but another one is in progress or
     held. A rollback doesn't count, and neither does a deployment that the execution preempted."""
     from quorumshift.adapters.aws.account import readable_errors
-    from quorumshift.usecases.deployment_stopper import StopEffect
+    from quorumshift.usecases.deployment.deployment_stopper import StopEffect
 
     if result.effect is StopEffect.STOPPED_DEPLOYMENT:
         return result

@@ -4,5 +4,5 @@
 restores a snapshot. ``overwrite`` replaces the data of a working cluster with a snapshot.
 ``launchers`` tells whether the tasks' launchers are too old for either.
 
-The operator confirms every plan, and ``usecases/recover.py`` carries it out.
+The operator confirms every plan, and ``usecases/recovery/recover.py`` carries it out.
 """

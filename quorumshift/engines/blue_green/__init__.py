@@ -23,8 +23,8 @@ if TYPE_CHECKING:
     )
     from quorumshift.ports.system import Clock
     from quorumshift.ports.traffic import TrialRoute
-    from quorumshift.usecases.hooks import HookInvocation
-    from quorumshift.usecases.observer import Observer
+    from quorumshift.usecases.cluster.observer import Observer
+    from quorumshift.usecases.deployment.hooks import HookInvocation
 
 
 class HandoverPorts(NamedTuple):

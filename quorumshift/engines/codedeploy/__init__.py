@@ -166,7 +166,7 @@ class CodeDeploy(BlueGreen):
 
     def handle_hook(self, hook: Hook, event: Any) -> dict[str, Any]:
         """Parse CodeDeploy's event and run the hook."""
-        from quorumshift.usecases.hooks import HookInvocation
+        from quorumshift.usecases.deployment.hooks import HookInvocation
 
         return hook.run(HookInvocation.from_event(event))
 

@@ -23,7 +23,7 @@ from quorumshift.domain.reconciler.periodic import WATCHDOG_GRACE_SECONDS
 from quorumshift.engines.ecs.hook_call import HookCall, HookReply, HookStatus
 from quorumshift.ports.deployments import AlarmReader, DeploymentReader, Handovers
 from quorumshift.ports.system import Clock
-from quorumshift.usecases.observer import Observer
+from quorumshift.usecases.cluster.observer import Observer
 from quorumshift.usecases.retries import describe_hook_deployment
 
 _MAX_WAIT_SECONDS = 50.0

@@ -16,7 +16,7 @@ from quorumshift.engines.ecs.hook_call import (
 from quorumshift.engines.ecs.listing import MAX_METADATA_AGE_SECONDS
 from quorumshift.logs import logger
 from quorumshift.names import HOOKS
-from quorumshift.usecases.hooks import HookInvocation
+from quorumshift.usecases.deployment.hooks import HookInvocation
 
 _RETRY_SECONDS = 30
 """When ECS invokes a hook again that has no result yet, in AWS's time."""

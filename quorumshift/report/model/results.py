@@ -6,7 +6,7 @@ from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.request.preview import Preview
 from quorumshift.domain.serialization import INLINE, OPTIONAL
 from quorumshift.guard.model.unlocking import Unlock
-from quorumshift.usecases.deployment_stopper import StopResult
+from quorumshift.usecases.deployment.deployment_stopper import StopResult
 
 
 @dataclass(frozen=True, slots=True)

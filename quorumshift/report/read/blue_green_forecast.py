@@ -34,7 +34,7 @@ from quorumshift.report.read.nodes import build_node_rows, format_task_counts
 
 if TYPE_CHECKING:
     from quorumshift.domain.request.preview import Preview
-    from quorumshift.usecases.revisions import RevisionChoice
+    from quorumshift.usecases.deployment.revisions import RevisionChoice
 
 FOLLOWS_OTHER_TOOLS: bool = False
 REFUSES_MISSING_ALARMS: bool = True
@@ -51,7 +51,7 @@ _FULL_DATABASE_WARNING = (
 
 def read_plan(service: LiveService, query: PlanQuery) -> HandoverPlan:
     """Plan the handover for the live cluster, or for the file in ``--observation``."""
-    from quorumshift.usecases.handover import excuse_accepted_alarms
+    from quorumshift.usecases.cluster.handover import excuse_accepted_alarms
 
     wiring, irreversible = service.wiring, service.configuration.deployment.irreversible
     if query.observation_file:

@@ -27,8 +27,8 @@ from quorumshift.domain.request.request import Request
 from quorumshift.domain.serialization import to_json
 from quorumshift.report.read.live_service import LiveService
 from quorumshift.report.read.modes import choose_forecaster
-from quorumshift.usecases.observer import HealthWait
-from quorumshift.usecases.verify_raft import RaftVerifier
+from quorumshift.usecases.cluster.observer import HealthWait
+from quorumshift.usecases.deployment.verify_raft import RaftVerifier
 from quorumshift.wiring import Wiring
 
 _REFUSALS = (BuildFailed, DeploymentActive, DeploymentRefused, InvalidRequest)

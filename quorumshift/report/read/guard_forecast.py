@@ -53,7 +53,7 @@ from quorumshift.report.read.progress import read_progress
 if TYPE_CHECKING:
     from quorumshift.domain.request.preview import Preview
     from quorumshift.domain.request.request import Request
-    from quorumshift.usecases.revisions import RevisionChoice
+    from quorumshift.usecases.deployment.revisions import RevisionChoice
 
 
 FOLLOWS_OTHER_TOOLS: bool = True

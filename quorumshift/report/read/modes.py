@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from quorumshift.report.model.nodes import NodeRow
     from quorumshift.report.model.status import Advice, ClusterHealth, Status
     from quorumshift.report.read.live_service import LiveService
-    from quorumshift.usecases.revisions import RevisionChoice
+    from quorumshift.usecases.deployment.revisions import RevisionChoice
 
 
 class StatusReader(Protocol):

@@ -31,7 +31,7 @@ from quorumshift.report.read.advice import NOTHING, advise_on_alarms, choose_adv
 from quorumshift.report.read.live_service import LiveService
 from quorumshift.report.read.modes import choose_status_reader
 from quorumshift.report.read.record import fetch_record
-from quorumshift.usecases.stack_settings import MAX_REVISIONS_FOR_ADVICE, StackSettings
+from quorumshift.usecases.deployment.stack_settings import MAX_REVISIONS_FOR_ADVICE, StackSettings
 
 _READ_SECONDS = 3
 """The rest of the status must not wait for an AWS service that is down."""

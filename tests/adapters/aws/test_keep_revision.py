@@ -1,6 +1,6 @@
 """Tests the ``keep_revision`` custom resource's responses to CloudFormation.
 
-``tests/usecases/test_stack_settings.py`` tests the revisions that it copies.
+``tests/usecases/deployment/test_stack_settings.py`` tests the revisions that it copies.
 """
 
 import json

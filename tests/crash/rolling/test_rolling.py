@@ -40,8 +40,8 @@ from quorumshift.guard.decisions import baking, completion, decision, gates, ver
 from quorumshift.guard.decisions import nodes as node_moves
 from quorumshift.guard.decisions.due_nodes import ReplacementPlanner
 from quorumshift.guard.decisions.duties import unfollowed
-from quorumshift.usecases.custom_checks import CustomCheckRunner
-from quorumshift.usecases.maintenance import Maintainer
+from quorumshift.usecases.deployment.custom_checks import CustomCheckRunner
+from quorumshift.usecases.repairs.maintenance import Maintainer
 from tests.crash import machines
 from tests.crash.campaign import again, run, tally_of_seeds
 from tests.crash.faults import read

@@ -375,7 +375,8 @@ def test_plan_waits_for_ecs_to_replace_a_stopped_green_task() -> None:
     assert plan.reason == "Waiting for ECS to start the green tasks (2 of 3 so far)."
 
 
-# What an iteration decides besides the plan. Whole handovers: tests/usecases/test_iterations.py.
+# What an iteration decides besides the plan. Whole handovers:
+# tests/usecases/cluster/test_iterations.py.
 
 
 def test_superseded_handover_plans_no_steps() -> None:

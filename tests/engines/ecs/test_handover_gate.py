@@ -22,7 +22,7 @@ from quorumshift.domain.handover.steps import HandoverInput, awaits_answer
 from quorumshift.domain.reconciler.periodic import WATCHDOG_GRACE_SECONDS
 from quorumshift.engines.ecs.handover_gate import HandoverGate
 from quorumshift.engines.ecs.hook_call import HookCall, HookReply, HookStatus
-from quorumshift.usecases.observer import Observer
+from quorumshift.usecases.cluster.observer import Observer
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
 CALL_AFTER_WATCH = HookCall(DEPLOYMENT, "POST_PRODUCTION_TRAFFIC_SHIFT", waited=300)

@@ -13,13 +13,13 @@ from quorumshift.domain.cluster.observation import Colour, MemberListSource, Tas
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import SnapshotFailed
 from quorumshift.ports.tasks import Roster
-from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.overwriter import Overwriter
-from quorumshift.usecases.reconcile import ReconcileResult
-from quorumshift.usecases.recover import QuorumRecovery
-from quorumshift.usecases.restore_checks import RestoreChecks
-from quorumshift.usecases.snapshots import SnapshotSaver
-from tests.usecases.recovery import MemorySnapshots
+from quorumshift.usecases.backups.snapshots import SnapshotSaver
+from quorumshift.usecases.cluster.observer import Observer
+from quorumshift.usecases.recovery.overwriter import Overwriter
+from quorumshift.usecases.recovery.recover import QuorumRecovery
+from quorumshift.usecases.recovery.restore_checks import RestoreChecks
+from quorumshift.usecases.repairs.reconcile import ReconcileResult
+from tests.usecases.memory_recovery import MemorySnapshots
 
 GOOD = "s3://kept/2027-01-15/release-7.db"
 _NOT_A_DATABASE = b"not a database".ljust(512)

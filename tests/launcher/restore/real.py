@@ -17,7 +17,7 @@ from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
 from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.servers.etcd.cut_offs import EtcdCutOffs
 from quorumshift.servers.etcd.signing_client import SigningEtcdClient
-from quorumshift.usecases.restore_checks import RestoreChecks
+from quorumshift.usecases.recovery.restore_checks import RestoreChecks
 from quorumshift_rehearsal.service.node import CLIENT_PORT, RECOVERY_PORT
 from tests.launcher.restore.bench import Bench
 from tests.launcher.secure import read_admin_secret

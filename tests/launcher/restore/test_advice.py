@@ -8,7 +8,7 @@ import pytest
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.reconciler.gaps import QUORUM_LOST, RESTORE_UNFINISHED, find_gaps
 from quorumshift.domain.reconciler.repair import why_not_replaceable
-from quorumshift.usecases.reconcile import Reconciler
+from quorumshift.usecases.repairs.reconcile import Reconciler
 from tests.launcher.restore.bench import AFTER, BEFORE, Killed
 from tests.launcher.restore.model import ModelBench
 from tests.launcher.restore.on_call.terminal import Terminal

@@ -17,7 +17,7 @@ from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.report.read.timeline import Timeline
-from quorumshift.usecases.poll_deployment import PollIntervals
+from quorumshift.usecases.deployment.poll_deployment import PollIntervals
 from tests.rehearsal.fleet import until
 from tests.workflows.event_costs import START_AND_END_EVENTS, count_visit_events
 from workflows.rendered import machine as rendered

@@ -17,9 +17,9 @@ from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import IterationDecision
 from quorumshift.registry import server_kind
 from quorumshift.servers.http.control import HttpRaft
-from quorumshift.usecases.handover import Handover
-from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.vote_locks import VoteLocks
+from quorumshift.usecases.cluster.handover import Handover
+from quorumshift.usecases.cluster.observer import Observer
+from quorumshift.usecases.cluster.vote_locks import VoteLocks
 from quorumshift_rehearsal.samples import PYSYNCOBJ, sample_of
 from tests.rehearsal.fleet import Fleet, sees_leader, send_http_request, until
 from tests.usecases.service import DEPLOYMENT, MemoryService

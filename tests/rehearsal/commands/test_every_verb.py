@@ -510,7 +510,7 @@ def test_every_command_and_option_is_covered_by_a_step():
         "rollback --accept-data-loss",
         "deploy --no-snapshot",
         "recover --overwrite --accept-data-loss",
-        "recover --without-lock",  # in tests/usecases/test_recovery_lock.py
+        "recover --without-lock",  # in tests/usecases/recovery/test_recovery_lock.py
         "snapshot --name --guard",
         "uninstall --delete-service --no-snapshot",
         f"user --prefix --rotate --name --guard {COMMON_OPTIONS}",

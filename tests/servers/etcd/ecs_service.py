@@ -13,9 +13,9 @@ from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.ports.tasks import Roster
-from quorumshift.usecases.handover import Handover
-from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.vote_locks import VoteLocks
+from quorumshift.usecases.cluster.handover import Handover
+from quorumshift.usecases.cluster.observer import Observer
+from quorumshift.usecases.cluster.vote_locks import VoteLocks
 from tests.servers.etcd.cluster import EtcdBench
 
 POLICY = Policy(stabilisation_seconds=1, settle_deadline_seconds=3)

@@ -20,7 +20,7 @@ from quorumshift.domain.handover.memory import IterationDecision
 from quorumshift.ports.tasks import Roster
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
-from quorumshift.usecases.observer import Observer
+from quorumshift.usecases.cluster.observer import Observer
 from tests.sample import SETTINGS, build_raft_client
 from tests.servers.bench import retry_while_transient, until
 from tests.servers.etcd.cluster import CLIENT, EtcdBench, server_version

@@ -11,7 +11,7 @@ from quorumshift.domain.deployment.progress import DeploymentStatus
 from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import IterationDecision
 from quorumshift.domain.handover.steps import StepKind
-from quorumshift.usecases import handover as module
+from quorumshift.usecases.cluster import handover as module
 from tests.servers.bench import until
 from tests.servers.etcd.cluster import EtcdBench
 from tests.servers.etcd.ecs_service import POLICY, FakeEcsService

@@ -34,7 +34,7 @@ from quorumshift.servers.etcd.nodes import EtcdNodes
 from quorumshift.servers.etcd.restore_records import MemberList
 from quorumshift.servers.etcd.view import EtcdStatus
 from quorumshift.servers.statuses import UnreachableReason
-from quorumshift.usecases.handover import _list_members_to_contact
+from quorumshift.usecases.cluster.handover import _list_members_to_contact
 
 pytestmark = pytest.mark.extended
 

@@ -28,8 +28,8 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import SnapshotFailed, Transient
 from quorumshift.ports.tasks import Roster
 from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
-from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.snapshots import SnapshotSaver
+from quorumshift.usecases.backups.snapshots import SnapshotSaver
+from quorumshift.usecases.cluster.observer import Observer
 from tasks import save_snapshot
 from tests.adapters.aws.loopback import get_shared_session
 from tests.servers.bench import until

@@ -22,8 +22,8 @@ from quorumshift.domain.snapshots.restore_test import (
 from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.servers.http import restore_test
 from quorumshift.servers.http.restore_test import HttpRestoreTester
-from quorumshift.usecases.backup_test import BackupTest, find_missing_endpoint
-from quorumshift.usecases.restore_checks import RestoreChecks
+from quorumshift.usecases.backups.backup_test import BackupTest, find_missing_endpoint
+from quorumshift.usecases.recovery.restore_checks import RestoreChecks
 from tests.domain.cluster_builder import cluster
 
 SNAPSHOT = b"state" + hashlib.sha256(b"state").digest()

@@ -13,7 +13,7 @@ from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.observation import Replacement
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision
 from quorumshift.states import SAVE_SNAPSHOT
-from quorumshift.usecases.reconcile import NodeReplacer
+from quorumshift.usecases.repairs.reconcile import NodeReplacer
 from quorumshift_rehearsal.between_deployments.scenarios import Scenario, Trigger
 from quorumshift_rehearsal.between_deployments.service_state import ServiceState, Task
 from quorumshift_rehearsal.function_outage import lambda_outage

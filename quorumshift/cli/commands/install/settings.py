@@ -11,7 +11,7 @@ from quorumshift.cli.commands import deploy
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.service import Service, command_line
 from quorumshift.report.read.status import describe_pending_settings
-from quorumshift.usecases.stack_settings import APPLY_COMMAND, StackSettings
+from quorumshift.usecases.deployment.stack_settings import APPLY_COMMAND, StackSettings
 
 
 def report_or_deploy_settings(service: Service) -> tuple[int, str]:

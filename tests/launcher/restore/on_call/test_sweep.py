@@ -8,7 +8,7 @@ import pytest
 
 from quorumshift.domain.cluster import matching
 from quorumshift.report.read import snapshots
-from quorumshift.usecases import overwriter, recover, restore_checks
+from quorumshift.usecases.recovery import overwriter, recover, restore_checks
 from tests.launcher.restore.on_call.faults import Operation, Run
 from tests.launcher.restore.on_call.incident import MODELS, Violation, list_runs, play_on_model
 from tests.launcher.restore.on_call.reading import flatten, list_tasks_to_stop

@@ -1,0 +1,1 @@
+"""Saves snapshots, and tests that they can be restored."""

@@ -1,0 +1,1 @@
+"""Observes the nodes, locks the voters, and moves the votes."""

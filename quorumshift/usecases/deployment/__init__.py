@@ -1,0 +1,1 @@
+"""Deploys a release with blue/green, and rolls it back."""

@@ -1,0 +1,1 @@
+"""Restores a cluster that has lost its quorum or its data."""

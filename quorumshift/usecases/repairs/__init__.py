@@ -1,0 +1,1 @@
+"""Keeps a cluster healthy between deployments."""
