@@ -22,3 +22,37 @@ updates:
     groups:
       actions:
         patterns: ["*"]
+
+  # scripts/etcd/ is left out, because each module there pins the libraries of one etcd release.
+  - package-ecosystem: gomod
+    directories:
+      - /examples/http/hashicorp
+      - /tests/etcd_clients
+      - /tests/servers/packages/porcupine
+    schedule:
+      interval: weekly
+    cooldown:
+      default-days: 7
+    groups:
+      go:
+        update-types: [minor, patch]
+
+  - package-ecosystem: cargo
+    directory: /examples/http/openraft
+    schedule:
+      interval: weekly
+    cooldown:
+      default-days: 7
+    groups:
+      rust:
+        update-types: [minor, patch]
+
+  # When etcd's tag changes, update scripts/etcd/ in the same pull request (see CONTRIBUTING.md).
+  - package-ecosystem: docker
+    directories:
+      - /examples/http/*
+      - /quorumshift/servers/*/starter
+    schedule:
+      interval: weekly
+    cooldown:
+      default-days: 7

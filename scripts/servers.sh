@@ -4,7 +4,7 @@
 # Each version goes into NAME-VERSION under $QUORUMSHIFT_TEST_SERVERS (by default, .tools/servers),
 # and bin/ in that directory links to the newest version.
 # Requires Debian, and either micromamba or conda. Root is required only for the programs that apt
-# installs system-wide: ZooKeeper, buildah, iproute2, Maven, npm and Chromium.
+# installs system-wide: ZooKeeper, buildah, iproute2, Maven and Chromium.
 set -euo pipefail
 exec >&2
 cd "$(dirname "$0")/.."
@@ -45,8 +45,8 @@ from_pypi() { # NAME VERSION [EXTRAS [PROGRAM]]
 
 from_npm() { # NAME VERSION [PROGRAM]
     local install_dir=$servers_dir/$1-$2 program=${3:-$1}
+    ensure_node
     if [ ! -x "$install_dir/bin/$program" ]; then
-        command -v npm >/dev/null || apt_install npm
         echo "quorumshift: fetching $1 $2"
         npm install --global --prefix "$install_dir" --ignore-scripts --no-audit --no-fund \
             --no-update-notifier --loglevel error "$1@$2"
@@ -163,6 +163,12 @@ ensure_go() {
     version_at_least 1.27 go version || program=go from_conda go-nocgo 1.27
 }
 
+ensure_node() {
+    version_at_least 26 node --version && command -v npm >/dev/null && return
+    program=node from_conda nodejs 26
+    ln -sf ../nodejs-26/bin/{npm,npx} "$servers_dir/bin"
+}
+
 # Builds etcd, etcdctl and etcdutl from the Go modules that scripts/etcd/MINOR pins. They aren't
 # linked into bin/, so that `make test` and `make rehearse` use the same etcd on every machine.
 build_etcd() { # MINOR
@@ -194,7 +200,7 @@ for requested in "$@"; do
     etcd-other-clients)
         ensure_java
         from_maven jetcd 0.8.7
-        command -v npm >/dev/null || apt_install npm
+        ensure_node
         [ -d "$servers_dir/etcd3-node-1.1.2" ] || npm install --prefix "$servers_dir/etcd3-node-1.1.2" \
             --ignore-scripts --no-audit --no-fund --no-update-notifier --loglevel error etcd3@1.1.2
         python3 -m venv "$servers_dir/etcd3-python-0.12.0"
@@ -255,7 +261,7 @@ for requested in "$@"; do
     git-lfs) from_debian git-lfs bookworm ;;
     docker-registry) from_debian docker-registry bookworm ;; # apt install would start it on all interfaces
     iam-simulate) # licensed under the AGPL, so only the tests may use it
-        command -v npm >/dev/null || apt_install npm
+        ensure_node
         [ -d "$servers_dir/iam-simulate-0.1.173" ] || npm install --prefix "$servers_dir/iam-simulate-0.1.173" \
             --ignore-scripts --no-audit --no-fund --no-update-notifier --loglevel error \
             @cloud-copilot/{iam-simulate@0.1.173,iam-data@0.21.202609261,iam-policy@0.1.109,iam-utils@0.1.82}
