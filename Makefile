@@ -14,7 +14,7 @@ unexport PYTHONDONTWRITEBYTECODE
 export QUORUMSHIFT_TEST_SERVERS ?= $(CURDIR)/.tools/servers
 export PATH := $(QUORUMSHIFT_TEST_SERVERS)/bin:$(PATH)
 
-.PHONY: rehearse rehearse-rollback playground playground-empty test gate coverage test-seams test-full check audit unit soak etcds mutants golden libraries dist proto synth package bench clean
+.PHONY: rehearse rehearse-rollback playground playground-empty test coverage test-seams test-full check audit unit soak etcds mutants golden libraries dist proto synth package bench clean
 
 # Run a deployment under load against the simulated AWS.
 rehearse:
@@ -42,8 +42,6 @@ PARALLEL := -n auto --maxprocesses 8 --dist worksteal
 test:
 	@sh scripts/setup.sh rehearsal infra workflows dev
 	$(RUN)/pytest $(PARALLEL) $(ARGS)
-
-gate: test
 
 # Report the quick suite's line coverage, in the terminal and in build/coverage/html.
 # Child processes, such as CDK synthesis and the end-to-end deployment, aren't counted.

@@ -10,7 +10,6 @@ from hypothesis import HealthCheck, settings
 
 from awsstage.testing.isolation import isolate_from_aws
 from quorumshift.cli.signals import SIGNALS
-from tests import fast_replace
 
 pytest.register_assert_rewrite(
     "tests.rehearsal.commands.blue_green_steps",
@@ -26,7 +25,6 @@ settings.load_profile("untimed")
 
 def pytest_configure() -> None:
     isolate_from_aws()
-    fast_replace.install()
     gc.set_threshold(100_000, 50, 100)  # the defaults make a simulation take a sixth longer
 
 
