@@ -5,6 +5,7 @@ only for a whole log group, which other services may share. Times are epoch mill
 """
 
 import contextlib
+import itertools
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -12,7 +13,8 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, paginate
-from quorumshift.domain.errors import QuorumshiftError
+from quorumshift.domain.ecs.task_definitions import Container
+from quorumshift.domain.errors import QuorumshiftError, Transient
 
 LogEvent = Mapping[str, Any]
 _LISTING_LAG = 2 * 3600 * 1000
@@ -36,12 +38,11 @@ class LogSource:
     prefix: str
 
     @classmethod
-    def of(cls, container: Mapping[str, Any], region: str = "") -> LogSource:
+    def of(cls, container: Container, region: str = "") -> LogSource:
         """Read a container definition. Raises ``LogsElsewhere``, also if the container logs to
         another region than ``region``."""
-        configuration = container.get("logConfiguration") or {}
-        driver, options = configuration.get("logDriver"), configuration.get("options") or {}
-        subject = f"container {container['name']}"
+        driver, options = container.log_driver, container.log_options
+        subject = f"container {container.name}"
         if not driver:
             raise LogsElsewhere(
                 f"{subject} has no logConfiguration. Fargate discards its output, and on EC2 it "
@@ -57,7 +58,7 @@ class LogSource:
             why = "in another region" if prefix else "without an awslogs-stream-prefix"
             command = f"aws logs tail {group}" + (f" --region {its_region}" if its_region else "")
             raise LogsElsewhere(f"{subject} logs to CloudWatch Logs {why}, so run `{command}`")
-        return cls(group, f"{prefix}/{container['name']}/")
+        return cls(group, f"{prefix}/{container.name}/")
 
     def list_tasks(self, logs: Any, since: int) -> Iterator[tuple[str, int]]:
         """Yield the ID of each task that may have logged after ``since``, and its first line's
@@ -75,12 +76,33 @@ class LogSource:
                 yield name.removeprefix(self.prefix), stream.get("firstEventTimestamp", 0)
 
 
-class LogStream:
-    """Reads one task's events from ``since`` on, and remembers how far it has read.
+def read_pages(
+    logs: Any,
+    request: Mapping[str, Any],
+    *,
+    oldest_first: bool,
+    token: str | None = None,
+    max_pages: int | None = None,
+) -> Iterator[Mapping[str, Any]]:
+    """Yield GetLogEvents' responses to ``request``, starting at ``token``.
 
     A page may be empty although more follow. The last page returns the token that was sent (API
-    reference of GetLogEvents).
+    reference of GetLogEvents). Raises ``Transient`` if it isn't among the first ``max_pages``.
     """
+    token_key = "nextForwardToken" if oldest_first else "nextBackwardToken"
+    for _ in itertools.islice(itertools.count(), max_pages):
+        position = {"nextToken": token} if token else {}
+        page = logs.get_log_events(**request, startFromHead=oldest_first, **position)
+        yield page
+        if page[token_key] == token:
+            return
+        token = page[token_key]
+    stream = f"{request['logGroupName']}/{request['logStreamName']}"
+    raise Transient(f"log stream {stream} returned more than {max_pages} pages; try again")
+
+
+class LogStream:
+    """Reads one task's events from ``since`` on, and remembers how far it has read."""
 
     def __init__(self, logs: Any, source: LogSource, task: str, since: int) -> None:
         self._logs = logs
@@ -94,37 +116,29 @@ class LogStream:
     def read_next(self, now: int) -> Iterator[LogEvent]:
         """Yield the unread events, holding one page at a time. A busy stream has no last page, so
         this also stops after a page that reaches ``now``."""
+        pages = read_pages(self._logs, self._request, oldest_first=True, token=self._forward_token)
         with _ignoring_missing_stream():
-            while True:
-                sent = self._forward_token
-                page = self._read_page(sent, startFromHead=True)
+            for page in pages:
                 events, self._forward_token = page["events"], page["nextForwardToken"]
                 yield from events
-                if self._forward_token == sent or (events and events[-1]["timestamp"] >= now):
+                if events and events[-1]["timestamp"] >= now:
                     return
 
     def read_last(self, count: int, matches: Callable[[str], object] | None) -> list[LogEvent]:
         """Return the last ``count`` events whose message matches, and skip all the earlier ones."""
         found: list[LogEvent] = []
         forward_token = None
-        token, limit = None, {} if matches else {"limit": min(count, 10_000)}
+        request = self._request | ({} if matches else {"limit": min(count, 10_000)})
         with _ignoring_missing_stream():
-            while len(found) < count:
-                page = self._read_page(token, startFromHead=False, **limit)
+            for page in read_pages(self._logs, request, oldest_first=False):
                 forward_token = forward_token or page["nextForwardToken"]
                 found[:0] = (
                     one for one in page["events"] if not matches or matches(one["message"])
                 )
-                if page["nextBackwardToken"] == token:
+                if len(found) >= count:
                     break
-                token = page["nextBackwardToken"]
         self._forward_token = forward_token
         return found[-count:]
-
-    def _read_page(self, token: str | None, **arguments: Any) -> Any:
-        if token:
-            arguments["nextToken"] = token
-        return self._logs.get_log_events(**self._request, **arguments)
 
 
 @contextlib.contextmanager

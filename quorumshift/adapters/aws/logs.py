@@ -8,9 +8,9 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message
-from quorumshift.adapters.aws.log_streams import LogsElsewhere, LogSource
+from quorumshift.adapters.aws.log_streams import LogsElsewhere, LogSource, read_pages
 from quorumshift.domain.deployment.progress import HookResult, select_effective_results
-from quorumshift.domain.errors import Transient
+from quorumshift.domain.ecs.task_definitions import parse_definition
 from quorumshift.domain.log_excerpt import remove_colours
 from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.ports.system import Clock
@@ -26,24 +26,11 @@ TAIL_LINES = 100
 def event_pages(
     logs: Any, stream: str, *, oldest_first: bool, **arguments: Any
 ) -> Iterator[list[dict[str, Any]]]:
-    """The events of ``stream``, a page at a time. ``arguments``: others of GetLogEvents.
-
-    An empty page is not always the last one. The last page returns the token that was sent (API
-    reference of GetLogEvents). Raises ``Transient`` if that page never comes.
-    """
-    token_key = "nextForwardToken" if oldest_first else "nextBackwardToken"
-    arguments |= {"logStreamName": stream, "startFromHead": oldest_first}
-    token = None
-    for _ in range(_MAX_PAGES):
-        page = logs.get_log_events(**arguments, **({"nextToken": token} if token else {}))
-        yield page["events"]
-        if page[token_key] == token:
-            return
-        token = page[token_key]
-    raise Transient(
-        f"log stream {arguments['logGroupName']}/{stream} returned more than {_MAX_PAGES} pages; "
-        "try again"
-    )
+    """Yield the events of ``stream``, a page at a time. ``arguments`` are passed to GetLogEvents.
+    Raises ``Transient`` if the pages never end."""
+    request = {**arguments, "logStreamName": stream}
+    pages = read_pages(logs, request, oldest_first=oldest_first, max_pages=_MAX_PAGES)
+    return (page["events"] for page in pages)
 
 
 def has_stream(logs: Any, group: str, stream: str) -> bool:
@@ -150,7 +137,7 @@ class TaskLogs:
     def __init__(self, logs: Any, contents: Mapping[str, Any], container: str) -> None:
         self._logs = logs
         (self._container,) = (
-            entry for entry in contents["containerDefinitions"] if entry["name"] == container
+            each for each in parse_definition(contents).containers if each.name == container
         )
 
     def read_tail(self, task: str, until: float | None = None) -> str:

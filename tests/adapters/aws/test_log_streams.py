@@ -6,6 +6,7 @@ import time
 import pytest
 
 from quorumshift.adapters.aws.log_streams import LogsElsewhere, LogSource, LogStream
+from quorumshift.domain.ecs.task_definitions import Container
 from tests.adapters.aws.api import Api
 
 SOURCE = LogSource("/ecs/shared", "ecs/app/")
@@ -72,6 +73,8 @@ def test_a_busy_stream_is_read_page_by_page_until_the_present():
     ],
 )
 def test_streams_that_cannot_be_read_are_located(options, expected):
-    configuration = {"logDriver": "awslogs", "options": {"awslogs-group": "/g", **options}}
+    container = Container(
+        "app", log_driver="awslogs", log_options={"awslogs-group": "/g", **options}
+    )
     with pytest.raises(LogsElsewhere, match=expected):
-        LogSource.of({"name": "app", "logConfiguration": configuration}, "us-east-1")
+        LogSource.of(container, "us-east-1")
