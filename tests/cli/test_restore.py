@@ -16,10 +16,16 @@ from types import SimpleNamespace
 
 import pytest
 
+from quorumshift.adapters.aws.functions import RecoverFunction
 from quorumshift.cli.main import main
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.server_state import ServerState
 from quorumshift.domain.errors import ObservationFailed
+from quorumshift.domain.recovery.quorum_recovery import Recovered
+from quorumshift.domain.recovery.supervised import plan_skip
 from tasks.recover import run_recovery
 from tests.cli.running import simulate_terminal_input
+from tests.domain.cluster_builder import cluster
 from tests.launcher.restore.bench import AFTER, GARBAGE, GOOD
 from tests.launcher.restore.model import ModelBench
 from tests.report.schema_validation import parse_validated_json
@@ -152,6 +158,28 @@ def test_a_restore_during_a_deployment_is_refused_without_manual_steps(bench, ca
     bench.busy = "Execution canary is running."
     assert main([*SCRIPT, "--overwrite"]) == 4
     assert capsys.readouterr().out == f"The snapshot was not restored. {bench.busy}\n"
+
+
+@pytest.fixture
+def halted(bench, monkeypatch):
+    """Have the function report a halt that `recover` ends only with --accept-data-loss."""
+    observation = cluster(servers=dict.fromkeys(("b1", "b2", "b3"), ServerState(halted_at=90)))
+    result = Recovered(plan_skip(observation, Policy()))
+    monkeypatch.setattr(RecoverFunction, "plan", lambda _: result)
+
+
+def test_a_refusal_that_is_not_about_snapshots_offers_none(halted, capsys):
+    assert main(["recover"]) == 4
+    output = capsys.readouterr().out
+    assert "The cluster has halted" in output
+    assert "s3://" not in output
+
+
+@pytest.mark.parametrize("arguments", [[], ["--overwrite"], ["--snapshot", f"{GOOD}x"]])
+def test_a_refusal_suggests_a_command_for_the_same_service(halted, capsys, arguments):
+    Path("quorumshift.toml").rename("orders.toml")
+    assert main(["recover", "--config", "orders.toml", *arguments]) in (2, 4)
+    assert "`quorumshift recover --config orders.toml" in "".join(capsys.readouterr())
 
 
 def test_an_interrupted_restore_prints_its_undo_and_the_same_command_finishes_it(bench, capsys):

@@ -83,6 +83,12 @@ def test_each_problem_has_one_warning_with_the_next_command(observation, code, a
     assert warn_of_server_problems(cluster()) == []
 
 
+def test_a_crash_warning_does_not_claim_that_the_node_has_its_data():
+    """The count of restarts stays when a recovery empties the node."""
+    (warning,) = warn_of_server_problems(cluster(servers={"b3": RESTARTED}))
+    assert warning.cause == "b3 has restarted its crashed server 1 time"
+
+
 def test_only_a_halt_pages():
     for server, event in ((HALTED, Event.UNHEALTHY), (RESTARTED, Event.AT_RISK)):
         warning = warn_of_server_problems(everywhere(server))[0]

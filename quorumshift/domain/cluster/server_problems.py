@@ -176,7 +176,7 @@ def _warn_of_crashes(cluster: ClusterObservation) -> Iterator[ClusterWarning]:
             yield ClusterWarning(
                 f"{CRASHED}-{task}-{server.restarts.bit_length()}",
                 "a server has crashed",
-                f"{node.address} {_describe_restarts(node)}, and kept its data",
+                f"{node.address} {_describe_restarts(node)}",
                 logs,
             )
 

@@ -5,6 +5,7 @@ RegisterTaskDefinition accepts. Parameters named ``task_definition`` or ``base``
 """
 
 import copy
+import itertools
 import json
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -448,18 +449,27 @@ class EcsTaskDefinitions:
         number = self.find_previous_number()
         if number is None:
             live = revision_number(self.live())
-            # A newer one than what serves was never deployed, or was rolled back.
-            older = [name for name in self._list_newest_names(live) if revision_number(name) < live]
+            older = list(itertools.islice(self._list_rollback_candidates(live), 5))
             raise InvalidRequest(
                 f"taskDefinition: the service runs {self._family}:{live}, and the deployment "
                 "history shows no other revision that quorumshift deployed successfully. "
                 + (
-                    f"Specify an older revision: {', '.join(older[:5])}"
+                    f"Specify an older revision: {', '.join(older)}"
                     if older
-                    else "There are no older revisions"
+                    else "There are no older revisions to roll back to"
                 )
             )
         return self.resolve(f"{self._family}:{number}")
+
+    def _list_rollback_candidates(self, live: int) -> Iterator[str]:
+        """Yield the names of the revisions that may have served, although the history doesn't say.
+
+        One that's newer than ``live`` was never deployed, or was rolled back. One of our stack's
+        may be left over from a failed install.
+        """
+        for number in map(revision_number, self._list_active_arns()):
+            if number < live and (revision := self.find(number)) and not revision.is_from_stack:
+                yield arn_suffix(revision.arn)
 
     def _list_newest_names(self, count: int) -> list[str]:
         return [arn_suffix(arn) for arn in self._list_active_arns()][:count]

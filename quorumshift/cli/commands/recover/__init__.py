@@ -101,12 +101,13 @@ def _plan_and_recover(service: Service, options: argparse.Namespace) -> int:
     this only prints instructions.
     """
     from quorumshift.adapters.aws.functions import RecoverFunction
-    from quorumshift.cli.commands.recover import choice, confirmation, manual
+    from quorumshift.cli.commands.recover import choice, confirmation, manual, output
     from quorumshift.report.read.snapshots import fetch_snapshots
 
     if options.overwrite and not options.snapshot:
         raise InvalidRequest(
-            "--overwrite requires --snapshot. Run `quorumshift recover` to list the snapshots"
+            f"--overwrite requires --snapshot. Run `{output.build_recover_command(options)}` to "
+            "list the snapshots"
         )
     snapshots = fetch_snapshots(service.live) or ()
     is_unlisted = options.snapshot not in ("", *(saved.location for saved in snapshots))
@@ -114,7 +115,7 @@ def _plan_and_recover(service: Service, options: argparse.Namespace) -> int:
         return ExitCode.USAGE
     if service.wiring.settings.observe_only or service.configuration.membership == STATIC:
         if is_unlisted:
-            raise choice.build_not_found_error(service, options.snapshot)
+            raise choice.build_not_found_error(service, options)
         return manual.show_without_function(service, snapshots, options)
     function = RecoverFunction(
         service.account.client("lambda", _MAX_LAMBDA_SECONDS),
@@ -132,7 +133,7 @@ def _plan_and_recover(service: Service, options: argparse.Namespace) -> int:
     # The function can restore a snapshot that the operator isn't allowed to list.
     was_found = chosen == options.snapshot or result.plan.unfinished or result.plan.needs_choice
     if is_unlisted and not was_found:
-        raise choice.build_not_found_error(service, options.snapshot)
+        raise choice.build_not_found_error(service, options)
     if not result.plan.confirmation_key:  # an automatic recovery is unnecessary or impossible
         return manual.show_instructions(service, result, snapshots, options)
     if options.snapshot not in ("", chosen):

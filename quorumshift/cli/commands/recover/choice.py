@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from quorumshift.adapters.aws.account import cli_options
-from quorumshift.cli.commands.recover.output import build_restore_command
+from quorumshift.cli.commands.recover.output import build_recover_command, build_restore_command
 from quorumshift.cli.service import Service, tell
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.snapshots.occasions import build_copy_location
@@ -39,14 +39,15 @@ def explain_copy(service: Service, options: argparse.Namespace) -> bool:
     return True
 
 
-def build_not_found_error(service: Service, location: str) -> InvalidRequest:
+def build_not_found_error(service: Service, options: argparse.Namespace) -> InvalidRequest:
     """Build the error for a snapshot that can't be restored or copied."""
+    location = options.snapshot
     if not service.configuration.raft.snapshot_days:
         return InvalidRequest(
             f"--snapshot: {location} was not found among this service's snapshots, because it has "
             "no bucket for them. Set raft.snapshot_days, run `quorumshift install`, and try again"
         )
     return InvalidRequest(
-        f"--snapshot: {location} was not found among this service's snapshots. Run `quorumshift "
-        "recover` without --snapshot to list them"
+        f"--snapshot: {location} was not found among this service's snapshots. Run "
+        f"`{build_recover_command(options)}` without --snapshot to list them"
     )

@@ -2,6 +2,7 @@
 
 import argparse
 import shlex
+from dataclasses import replace
 
 from quorumshift.cli.service import command_line, put
 from quorumshift.domain.recovery.quorum_recovery import Recovered, RecoveryDecision, RecoveryPlan
@@ -19,10 +20,11 @@ def build_restore_command(location: str, options: argparse.Namespace) -> str:
     """Build the command that restores a snapshot over this service's data. It never has
     ``--confirm``, because this run's confirmation was for something else."""
     words = ["--snapshot", location, "--overwrite"]
-    return f"{_build_recover_command(options)} {shlex.join(words)}"
+    return f"{build_recover_command(options)} {shlex.join(words)}"
 
 
-def _build_recover_command(options: argparse.Namespace) -> str:
+def build_recover_command(options: argparse.Namespace) -> str:
+    """Build the command that runs ``recover`` for the same service."""
     return command_line("recover", options, with_file=True)
 
 
@@ -41,7 +43,7 @@ def describe_start(plan: RecoveryPlan) -> str:
 def describe_interruption(plan: RecoveryPlan, saved: str, options: argparse.Namespace) -> str:
     """Say what to do if the Lambda function's result doesn't arrive. ``saved`` is the location of
     the snapshot that this run has saved, if any."""
-    check = f"Run `{_build_recover_command(options)}` to check the current state"
+    check = f"Run `{build_recover_command(options)}` to check the current state"
     if not plan.overwrites:
         return (
             "The recovery Lambda function keeps running after this command exits, so "
@@ -76,7 +78,11 @@ def _format_result(result: Recovered, options: argparse.Namespace) -> str:
             _describe_undo(result, options),
         ]
     else:
-        paragraphs = [format_recovery_page(result.plan), _format_choices(result, options)]
+        # The Lambda function that words the reason doesn't know this run's options.
+        command = build_recover_command(options)
+        reason = result.plan.reason.replace("`quorumshift recover", f"`{command}")
+        page = format_recovery_page(replace(result.plan, reason=reason))
+        paragraphs = [page, _format_choices(result, options)]
     first, *others = paragraphs
     problems = (result.data_loss, result.rejects_writes, result.caution)
     return "\n\n".join(filter(None, (first, *problems, *others)))
@@ -111,7 +117,9 @@ def _format_choices(result: Recovered, options: argparse.Namespace) -> str:
     """Format the steps that restore one snapshot, or else the list to choose from."""
     plan, restore = result.plan, result.by_hand
     must_wait = plan.decision is RecoveryDecision.WAIT and not plan.needs_choice
+    if must_wait and not plan.all_lost:
+        return ""  # the nodes may have the data, and the plan says what to do
     if restore and (restore.steps or plan.decision is not RecoveryDecision.NOTHING):
         return format_restore_page(restore, must_wait=must_wait)
-    command = "" if must_wait else _build_recover_command(options)
+    command = "" if must_wait else build_recover_command(options)
     return format_snapshot_list(result.snapshots, command)

@@ -16,6 +16,7 @@ from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 from quorumshift.domain.deployment.serving import SuccessfulDeployment
 from quorumshift.domain.errors import InvalidRequest, MissingResource
+from quorumshift.domain.request.provenance import STACK_TAG
 from tests.adapters.aws.api import Api
 from tests.adapters.aws.loopback import get_shared_session
 
@@ -156,6 +157,17 @@ def test_resolve_rejects_a_missing_revision_or_another_family(client: Any) -> No
     gone = register_revision(ecs)
     ecs.deregister_task_definition(taskDefinition=gone)
     assert not adapter.is_active(adapter.resolve(gone))
+
+
+def test_a_rollback_without_a_history_suggests_no_revision_of_a_failed_install(client: Any) -> None:
+    ecs = client("ecs")
+    adopted, failed, live = (register_revision(ecs) for _ in range(3))
+    ecs.tag_resource(resourceArn=failed, tags=[{"key": STACK_TAG, "value": "v1"}])
+    with pytest.raises(InvalidRequest, match=r"Specify an older revision: sample:1$"):
+        make_adapter(ecs, live).resolve("previous")
+    ecs.deregister_task_definition(taskDefinition=adopted)
+    with pytest.raises(InvalidRequest, match="no older revisions"):
+        make_adapter(ecs, live).resolve("previous")
 
 
 def test_missing_container_error_lists_the_existing_containers(client: Any) -> None:
