@@ -321,15 +321,17 @@ class RunningService:
 
     @property
     def declaration(self) -> str:
-        """The tables of its preset."""
+        """The TOML tables that ``init`` drafts from the server's preset. A server without one gets
+        the generic tables, filled in with the service's ports and readiness check."""
         if self.preset != presets.OTHER:
-            empty = any(one.empty_disks for one in self.services)
-            return presets.render_tables(self.preset, self.name, empty_disks=empty)
-        port, ready = self.own_check
-        if self.has_unsupported_mode:
-            ready = 'spare_container = "spare"\nready_container = "ready"'
-        others = (one for one in (self.app.ports if self.app else ()) if one != port)
-        return presets.render_generic_tables(self.name, port, next(others, port), ready)
+            has_empty_disks = any(service.empty_disks for service in self.services)
+            return presets.render_tables(self.preset, self.name, empty_disks=has_empty_disks)
+        port, ready_line = self.own_check
+        if self.has_unsupported_mode:  # the operator has to add these health check containers
+            ready_line = 'spare_container = "spare"\nready_container = "ready"'
+        mapped_ports = self.app.ports if self.app else ()
+        peer_port = next((other for other in mapped_ports if other != port), port)
+        return presets.render_generic_tables(self.name, port, peer_port, ready_line)
 
     @property
     def raft_keys(self) -> Mapping[str, Any]:

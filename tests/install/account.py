@@ -2,12 +2,16 @@
 
 import json
 import re
+from contextlib import nullcontext
 
 from quorumshift.adopt.team_tables import insert_email
+from quorumshift.cli.commands.install.installer import Installer
 from quorumshift.config import load
 from quorumshift.config.reading import as_stored
 from quorumshift.config.settings import Settings
 from quorumshift.domain.releases import VERSION
+from quorumshift.install.assembly import Stack
+from quorumshift.install.stacks import Prepared, Stacks
 from quorumshift.names import CDK_PATH_KEY, GUARD_CONFIG_KEY, GUARD_DESCRIPTION_SUFFIX
 from tests.adapters.aws.api import make_client_error
 from tests.engines.rolling.accounts import RollingAccount
@@ -52,12 +56,12 @@ def build_stack_description(name, version=VERSION):
 
 class GuardedAccount(RollingAccount):
     """Every ECS cluster has the services db-1 to db-3, except the clusters in ``gone``.
-    ``templates`` is keyed by stack name."""
+    ``templates`` is keyed by stack name, and ``packages`` has the keys in the guard's bucket."""
 
     def __init__(self):
         super().__init__(*NODES)
         self.templates, self.gone = {}, set()
-        self.dashboards = set()
+        self.dashboards, self.packages = set(), set()
 
     def draft(self, file, cluster="main", **replacements):
         """Run ``init``, add a recipient, apply each ``(old, new)`` replacement to the file, and
@@ -119,6 +123,10 @@ class GuardedAccount(RollingAccount):
             )
             return {"Configuration": match} if match else answers["get_function"]
 
+        def delete_package(Key, **_):
+            self.packages.discard(Key)
+            return {}
+
         def services(cluster, **request):
             return (
                 {"services": []}
@@ -133,5 +141,18 @@ class GuardedAccount(RollingAccount):
                 {} if DashboardName in self.dashboards else make_client_error("ResourceNotFound")
             ),
             "get_function": function,
+            "list_objects_v2": lambda **_: {"Contents": [{"Key": key} for key in self.packages]},
+            "delete_object": delete_package,
             "describe_services": services,
         }
+
+
+def prepare_guard_update(account, file, monkeypatch):
+    """Let ``install`` plan an update of the file's installed guard, without the CDK or a change
+    set."""
+    names = load(file).names
+    stack_id = build_stack_description(names.root)["StackId"]
+    account.templates[stack_id] = account.templates[names.stack]
+    stack = Stack(names.stack, {}, "", {}, {}, protected=False)
+    monkeypatch.setattr(Installer, "synthesize", lambda *_, **__: (0, [stack]))
+    monkeypatch.setattr(Stacks, "prepared", lambda *_: nullcontext(Prepared(stack, ())))

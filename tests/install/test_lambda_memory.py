@@ -1,17 +1,11 @@
 """``install`` warns before an upgrade takes memory away from the snapshot functions."""
 
-from contextlib import nullcontext
-
 import pytest
 
 from awsstage.testing.service import engine
-from quorumshift.adapters.aws.client import Client
-from quorumshift.cli.commands.install import guard, installer
 from quorumshift.config import load
-from quorumshift.install.assembly import Stack
-from quorumshift.install.stacks import Prepared, Stacks
 from tests.cli.running import run_in_account
-from tests.install.account import LAMBDA_FUNCTION, GuardedAccount, build_stack_description
+from tests.install.account import LAMBDA_FUNCTION, GuardedAccount, prepare_guard_update
 from tests.install.miniature import build_ssm_parameter, miniature
 
 __all__ = ["engine", "miniature"]
@@ -46,16 +40,7 @@ def test_a_guards_upgrade_warns_until_the_advice_is_followed(monkeypatch, tmp_pa
     function = {"FunctionName": names.function("SaveSnapshot"), "MemorySize": 1769}
     template = account.templates[names.stack]
     template["Resources"]["SaveSnapshot"] = {"Type": LAMBDA_FUNCTION, "Properties": function}
-    account.templates[build_stack_description(names.root)["StackId"]] = template
-    stack = Stack(names.stack, {}, "", {}, {}, protected=False)
-    monkeypatch.setattr(
-        "quorumshift.adapters.aws.account.Account.client",
-        lambda _, service, *more: Client(lambda: account.api(service)),
-    )
-    monkeypatch.setattr(installer.Installer, "synthesize", lambda *_, **__: (0, [stack]))
-    monkeypatch.setattr(installer.PackageBucket, "list_keys", lambda _: set())
-    monkeypatch.setattr(guard, "_grant_keys_to_creator", lambda _, stack: stack)
-    monkeypatch.setattr(Stacks, "prepared", lambda *_: nullcontext(Prepared(stack, ())))
+    prepare_guard_update(account, file, monkeypatch)
 
     def preview():
         exit_code, _, stderr = run_in_account(account, file, "install", "--dry-run")

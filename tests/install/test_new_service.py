@@ -42,16 +42,23 @@ def test_an_existing_topic_counts_only_if_it_has_a_known_subscriber(miniature, s
     miniature.refuse("install --dry-run", exit_code)
 
 
-def test_a_file_without_a_format_updates_a_public_service_but_creates_none(miniature):
-    def remove_format():
-        miniature.file.write_text(miniature.file.read_text().replace("format = 4\n", ""))
+def remove_format(file):
+    """Make the file as old as those whose load balancer is public by default."""
+    file.write_text(file.read_text().replace("format = 4\n", ""))
 
-    remove_format()
+
+def test_a_file_without_a_format_cannot_create_a_public_service(miniature):
+    remove_format(miniature.file)
     assert "Anyone on the internet could connect" in miniature.refuse(INSTALL)
-    original = miniature.file.read_text()
-    miniature.edit({"load_balancer.internal": False})
+
+
+def test_a_file_without_a_format_can_update_a_public_service(miniature):
+    remove_format(miniature.file)
+    public_by_default = miniature.file.read_text()
+    miniature.edit({"load_balancer.internal": False})  # creating it takes an explicit choice
     miniature.run(INSTALL)
-    miniature.file.write_text(original)
+
+    miniature.file.write_text(public_by_default)
     miniature.resources["network"]["New"] = build_ssm_parameter("new")
     miniature.run(INSTALL)
 

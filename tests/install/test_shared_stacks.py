@@ -6,14 +6,14 @@ checks that no stack changed.
 
 import json
 from dataclasses import replace
-from unittest.mock import MagicMock, Mock
+from unittest.mock import Mock
 
 import pytest
 
 from awsstage.core.world import ACCOUNT, REGION
 from awsstage.testing.service import engine, until
 from quorumshift.adapters.aws.client import Client
-from quorumshift.cli.commands.install import guard, installer, waiting
+from quorumshift.cli.commands.install import installer, waiting
 from quorumshift.config import load
 from quorumshift.config.tags import build_stack_tags
 from quorumshift.domain.errors import ObservationFailed
@@ -22,9 +22,8 @@ from quorumshift.domain.reconciler.routing import MISROUTED, TEST_MISROUTED
 from quorumshift.domain.releases import VERSION
 from quorumshift.install import versions
 from quorumshift.install.assembly import Stack
-from quorumshift.install.changes import StackEnding
 from tests.cli.running import run_in_account
-from tests.install.account import GuardedAccount
+from tests.install.account import GuardedAccount, prepare_guard_update
 from tests.install.miniature import (
     FAILING_CODE,
     READY,
@@ -228,12 +227,21 @@ def test_a_colleagues_packages_survive_a_declined_and_a_successful_update(miniat
     assert list_packages() == {"code.zip", "live.zip", "planned.zip"}
 
 
-def test_a_declined_update_of_a_guard_deletes_no_package():
-    guard_installer = MagicMock(**{"preview_and_ask.return_value": StackEnding.REFUSED})
-    ending, *_ = guard._change_stacks(guard_installer, [Mock()], None)
-    assert ending is StackEnding.REFUSED
-    assert [call[0] for call in guard_installer.bucket.method_calls] == ["list_keys"]
-    guard_installer.prune_packages.assert_not_called()
+@pytest.mark.extended
+def test_a_declined_update_of_a_guard_deletes_no_package(monkeypatch, tmp_path):
+    account, file = GuardedAccount(), tmp_path / "quorumshift.toml"
+    account.draft(file)
+    account.guard(file)
+    account.packages = {"colleague.zip"}
+    prepare_guard_update(account, file, monkeypatch)
+    monkeypatch.setattr("quorumshift.cli.commands.install.has_terminal", lambda: True)
+    answer_prompt(monkeypatch, lambda: False)
+
+    exit_code, stdout, _ = run_in_account(account, file, "install")
+
+    assert exit_code == 4
+    assert "Nothing was changed" in stdout
+    assert account.packages == {"colleague.zip"}
 
 
 def test_a_downgrade_is_refused_unless_it_is_requested(miniature, monkeypatch):

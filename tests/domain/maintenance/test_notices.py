@@ -75,12 +75,23 @@ def test_a_notice_counts_even_if_its_date_cannot_be_read(text, deadline):
     assert parse_notice(["main|db-1"], startTime=text).deadline == deadline
 
 
+NOTICE = Retirement(at=10, deadline=DEADLINE, services=("db-1",))
+REMINDER = Retirement(at=30, deadline=DEADLINE, services=("db-1",))
+NEW_NOTICE = Retirement(at=40, deadline=DEADLINE + 9, services=("db-1",))
+TASK_NOTICE = Retirement(at=50, deadline=DEADLINE, tasks=(TASK,))
+
+
+def test_a_notice_retires_only_its_services_tasks_and_counts_once():
+    notices = [REMINDER, NOTICE]
+    assert find_task_retirements(notices, "old", service="db-1", created=5) == [NOTICE]
+    assert find_task_retirements(notices, "old", service="db-2", created=5) == []
+
+
 def test_a_replacement_task_is_retired_by_a_new_notice_but_not_by_a_reminder():
-    """``Retirement`` starts with the notice's arrival time, and a reminder repeats an earlier
-    deadline. The old task dates from time 5, and its replacement from time 20."""
-    first, reminder = Retirement(10, DEADLINE, ("db-1",)), Retirement(30, DEADLINE, ("db-1",))
-    later, by_id = Retirement(40, DEADLINE + 9, ("db-1",)), Retirement(50, DEADLINE, (), (TASK,))
-    assert find_task_retirements([reminder, first], "old", "db-1", 5) == [first]
-    assert find_task_retirements([reminder, first], "old", "db-2", 5) == []
-    assert find_task_retirements([later, reminder, first, by_id], "new", "db-1", 20) == [later]
-    assert find_task_retirements([reminder, first, by_id], TASK, "db-1", 20) == [by_id]
+    notices = [NEW_NOTICE, REMINDER, NOTICE, TASK_NOTICE]
+    assert find_task_retirements(notices, "new", service="db-1", created=20) == [NEW_NOTICE]
+
+
+def test_a_replacement_task_is_retired_by_a_reminder_that_lists_its_id():
+    notices = [REMINDER, NOTICE, TASK_NOTICE]
+    assert find_task_retirements(notices, TASK, service="db-1", created=20) == [TASK_NOTICE]

@@ -77,20 +77,26 @@ def test_frames_track_progress_through_the_planned_handover_steps(
     assert any(frame["says"] == "Moving the votes to green: promote g1" for frame in frames)
 
 
-def test_frames_record_the_step_and_reason_of_a_handover_reversal(
-    frames: list[dict[str, Any]],
-) -> None:
+def test_a_successful_deployment_has_no_reversal(frames: list[dict[str, Any]]) -> None:
     assert frames[-1]["turns"] == []
-    reversal_frames = build_reversed_handover_data()["frames"]
-    (turn,) = [frame["turns"] for frame in reversal_frames if "turns" in frame][-1]
-    steps = [
-        one["step"] for one in [frame["steps"] for frame in reversal_frames if "steps" in frame][-1]
-    ]
-    before, after = (" ".join(part) for part in (steps[: turn["done"]], steps[turn["done"] :]))
-    assert turn["goal"] == "blue"
-    assert "stopped" in turn["why"]
-    assert ["remove g" in part for part in (before, after)] == [False, True]
-    assert ["promote g" in part for part in (before, after)] == [True, False]
+
+
+def test_frames_record_the_step_and_reason_of_a_handover_reversal() -> None:
+    final_state: dict[str, Any] = {}
+    for frame in build_reversed_handover_data()["frames"]:
+        final_state |= frame
+
+    (reversal,) = final_state["turns"]
+    assert reversal["goal"] == "blue"
+    assert "stopped" in reversal["why"]
+
+    # Green nodes, whose names start with g, are promoted until the reversal and removed after it.
+    steps = [entry["step"] for entry in final_state["steps"]]
+    before, after = " ".join(steps[: reversal["done"]]), " ".join(steps[reversal["done"] :])
+    assert "promote g" in before
+    assert "remove g" not in before
+    assert "remove g" in after
+    assert "promote g" not in after
 
 
 def test_an_approval_has_the_test_url_and_a_deadline_until_it_is_answered() -> None:

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from quorumshift.cli.commands.recover import manual
 from quorumshift.domain.cluster import matching
 from quorumshift.report.read import snapshots
 from quorumshift.usecases.recovery import overwriter, recover, restore_checks
@@ -95,7 +96,8 @@ def hide_the_targets_writes(monkeypatch):
 
 def hide_the_safety_snapshot(monkeypatch):
     monkeypatch.setattr(restore_checks, "why_no_default", lambda *_: "")
-    monkeypatch.setattr(snapshots, "_name_newer_safety_snapshot", lambda *_: ())
+    for module in (snapshots, manual):
+        monkeypatch.setattr(module, "list_restore_cautions", lambda *_: ())
 
 
 def skip_the_second_save(monkeypatch):
