@@ -15,6 +15,7 @@ from awsstage.core.world import REGION
 from awsstage.testing.isolation import NO_ACCOUNT
 from quorumshift.config import override
 from tests.releases.checkout import ROOT
+from tests.service_lifecycle.shared_cdk import SharedCdk
 
 CDK_DEPLOY = "npx aws-cdk deploy --app cdk.out --all --require-approval never"
 _REFUSAL_EXIT_CODES = {"cdk": 1, "install": 4}
@@ -56,7 +57,12 @@ class Terminal:
     def install_quorumshift(self, checkout: Path = ROOT) -> None:
         """Make ``quorumshift`` run the source in this checkout."""
         python = shlex.join(["env", f"PYTHONPATH={checkout}", sys.executable])
-        self.add_program("quorumshift", f'exec {python} -m quorumshift.cli.main "$@"')
+        script = f'exec {python} -m quorumshift.cli.main "$@"'
+        if checkout == ROOT:
+            self._cdk = SharedCdk(ROOT)
+            shared = f'exec {python} {shlex.join(self._cdk.python_arguments)} "$@"'
+            script = f'case "$1" in install | synth) {shared} ;; esac\n{script}'
+        self.add_program("quorumshift", script)
 
     def edit_configuration(self, changes: dict[str, object]) -> None:
         """Set dotted keys in ``quorumshift.toml``."""
