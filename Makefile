@@ -14,7 +14,7 @@ unexport PYTHONDONTWRITEBYTECODE
 export QUORUMSHIFT_TEST_SERVERS ?= $(CURDIR)/.tools/servers
 export PATH := $(QUORUMSHIFT_TEST_SERVERS)/bin:$(PATH)
 
-.PHONY: rehearse rehearse-rollback playground playground-empty test coverage test-seams test-full check audit unit soak etcds mutants golden libraries dist proto synth package bench clean
+.PHONY: rehearse rehearse-rollback playground playground-empty test coverage test-seams test-release test-full check audit unit soak etcds mutants golden libraries dist proto synth package bench clean
 
 # Run a deployment under load against the simulated AWS.
 rehearse:
@@ -53,6 +53,11 @@ coverage:
 test-seams:
 	@sh scripts/setup.sh rehearsal infra workflows dev
 	@exec $(RUN)/python -m tests.parts $(ARGS) --seams
+
+# Run every test of the blue/green pipeline and its servers, which a release must pass.
+test-release:
+	@sh scripts/setup.sh rehearsal infra workflows dev
+	@exec $(RUN)/python -m tests.parts $(ARGS) blue-green crash build go rust etcd
 
 # Run the checks and every test. To run only some parts: make test-full PART=nats
 test-full: $(if $(PART),,check)

@@ -13,6 +13,7 @@ jobs:
       matrix:
         part:
           - unit
+          - crash
           - simulation
           - models
           - aws
@@ -20,6 +21,7 @@ jobs:
           - etcd
           - blue-green
           - rolling
+          - older-releases
           - etcd-clients
           - build
           - snaketron

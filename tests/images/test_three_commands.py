@@ -23,8 +23,9 @@ SPEED = 8
 
 @pytest.mark.slow
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("layout", ["root", "two", "etcd"])
+@pytest.mark.parametrize("layout", ["two", "etcd"])
 def test_three_commands_deploy_a_push(layout, tmp_path):
+    """The repository has two Go servers in subfolders, or the etcd starter at its root."""
     root = Path(__file__).parents[2]
     subprocess.run([sys.executable, "-m", __name__, layout, tmp_path], cwd=root, check=True)
 

@@ -11,6 +11,7 @@ from tests.suites import suite_of
 CURRENT_ETCD = f"etcd-{CURRENT}"
 PARTS = {
     "unit": (),
+    "crash": (),
     "simulation": (),
     "models": (),
     "aws": (),
@@ -18,6 +19,7 @@ PARTS = {
     "etcd": (CURRENT_ETCD,),
     "blue-green": (CURRENT_ETCD, "chromium", "aws-cdk"),
     "rolling": (CURRENT_ETCD, "aws-cdk", "iam-simulate"),
+    "older-releases": ("etcd-3.5", "etcd-3.6", CURRENT_ETCD),
     "etcd-clients": (
         "etcd-3.5",
         "etcd-3.6",
@@ -82,6 +84,10 @@ def by_file(case: Case) -> str:
     return case.file
 
 
+def by_function(case: Case) -> str:
+    return case.id.partition("[")[0]
+
+
 def by_test(case: Case) -> str:
     return case.id
 
@@ -116,6 +122,8 @@ UNIT = (
     Row("unit", r"", 0.8, together),
 )
 OTHERS = (
+    Row("crash", r"^tests/crash/test_matrix.py::test_(no_single|random)", BACKGROUND, by_function),
+    Row("crash", r"^tests/crash/test_", BACKGROUND),
     Row("simulation", r"^tests/crash/", BACKGROUND),
     Row("simulation", r"^tests/engines/rolling/test_observing", BACKGROUND, together),
     Row("simulation", r"^tests/engines/rolling/test_(bad_days|commands)", BACKGROUND, together),
@@ -167,6 +175,8 @@ OTHERS = (
     Row("blue-green", r"^tests/terminal/.*blue_green", 0.65),
     Row("rolling", r"^tests/rehearsal/rolling/test_observing", 0.65),
     Row("rolling", r"^tests/terminal/", 0.65),
+    Row("older-releases", r"::test_upgrade_from_an_older|secure_default.*\[older-", 0.65, by_test),
+    Row("rolling", r"^tests/service_lifecycle/test_install_without_cluster", 0.65),
     Row("rolling", r"^tests/releases/test_(upgrade|old_guard).py::test_a_guard", 0.65, by_test),
     Row("rolling", r"/rehearsal/rolling/test_(rolling|copies|serial_hotfix)\.py", 0.65, by_test),
     Row(

@@ -23,8 +23,9 @@ RELEASES = (
     "61c3c1e3",
     "805c5df9",
     "6f6c2b7f",
+    "4acc0f46",
 )
-"""The commits of 0.1.0 to 0.11.0. The guard exists since 0.2.0, and its table since 0.4.0."""
+"""The commits of 0.1.0 to 0.12.0. The guard exists since 0.2.0, and its table since 0.4.0."""
 
 
 def run_upgrade_script(script, release, folder):
@@ -37,8 +38,14 @@ def run_upgrade_script(script, release, folder):
 
 @pytest.mark.slow
 @pytest.mark.timeout(1500)
-@pytest.mark.parametrize("release", RELEASES)
-def test_upgrade_then_deployment_and_rollback_lose_no_requests_writes_or_quorum(release, tmp_path):
+def test_upgrade_from_the_last_release_loses_no_requests_writes_or_quorum(tmp_path):
+    run_upgrade_script("upgrade", RELEASES[-1], tmp_path)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(1500)
+@pytest.mark.parametrize("release", RELEASES[:-1])
+def test_upgrade_from_an_older_release_loses_no_requests_writes_or_quorum(release, tmp_path):
     run_upgrade_script("upgrade", release, tmp_path)
 
 

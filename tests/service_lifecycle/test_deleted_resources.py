@@ -153,10 +153,11 @@ def main(engine, folder):
         terminal.run(INSTALL)
         deploy_without_an_alarm(account, terminal)
         recreate_while_green_serves(account, terminal, engine)
-        recreate_the_execution_role(account, terminal)
-        recreate_the_tasks_log_group(account, terminal)
-        replace_the_secret(account, terminal)
-        reinstall_without_a_listener(account, terminal)
+        if engine == "ecs":  # the advice for these resources is the same for both engines
+            recreate_the_execution_role(account, terminal)
+            recreate_the_tasks_log_group(account, terminal)
+            replace_the_secret(account, terminal)
+            reinstall_without_a_listener(account, terminal)
 
 
 if __name__ == "__main__":

@@ -22,9 +22,9 @@ READY = "the cluster has a quorum, and 3 of 3 voters are locked"
 
 @pytest.mark.slow
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
-def test_a_service_is_installed_removed_and_installed_again(engine, tmp_path):
-    command = [sys.executable, "-m", __name__, engine, tmp_path]
+def test_a_service_is_installed_removed_and_installed_again(tmp_path):
+    """``test_deleted_resources.py`` removes and reinstalls a service with the ``ecs`` engine."""
+    command = [sys.executable, "-m", __name__, tmp_path]
     subprocess.run(command, cwd=Path(__file__).parents[2], check=True)
 
 
@@ -102,7 +102,7 @@ def remove(account, terminal):
     assert f"{bucket} (AWS::S3::Bucket)" in result["kept"]
 
 
-def main(engine, folder):
+def main(folder):
     from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
     from tests.service_lifecycle.service import SETTINGS
 
@@ -110,7 +110,7 @@ def main(engine, folder):
     terminal.install_quorumshift()
     terminal.run("quorumshift init --server etcd")
     terminal.edit_configuration(
-        SETTINGS | {"environment.name": "prod", "deployment.engine": engine}
+        SETTINGS | {"environment.name": "prod", "deployment.engine": "codedeploy"}
     )
     terminal.edit_configuration({"service.secrets.KEY": "key", "environment.tags.team": "shop"})
     with EmptyAccount(terminal) as account:
@@ -124,4 +124,4 @@ def main(engine, folder):
 
 
 if __name__ == "__main__":
-    main(sys.argv[1], Path(sys.argv[2]))
+    main(Path(sys.argv[1]))

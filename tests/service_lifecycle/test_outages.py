@@ -26,9 +26,16 @@ FULL_DATABASE_MANUAL = "quorumshift manual recovery#the-database-is-full"
 
 @pytest.mark.slow
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
-@pytest.mark.parametrize("outage", ["every-task-is-gone", "the-database-is-full"])
+@pytest.mark.parametrize(
+    ("outage", "engine"),
+    [
+        ("every-task-is-gone", "codedeploy"),
+        ("every-task-is-gone", "ecs"),
+        ("the-database-is-full", "ecs"),
+    ],
+)
 def test_a_fix_is_deployed_to_a_service_that_is_down(outage, engine, tmp_path):
+    """``test_restore.py`` raises the quota of a full database with CodeDeploy."""
     command = [sys.executable, "-m", __name__, outage, engine, tmp_path]
     subprocess.run(command, cwd=Path(__file__).parents[2], check=True)
 

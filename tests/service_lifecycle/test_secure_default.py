@@ -35,9 +35,18 @@ MANUAL = Path(__file__).parents[2] / "docs" / "guides" / "credentials.md"
 
 @pytest.mark.slow
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("engine", ["codedeploy", "ecs", "rolling"])
-@pytest.mark.parametrize("minor", ["3.5", "3.6", etcd_releases.CURRENT])
+@pytest.mark.parametrize(
+    ("minor", "engine"),
+    [
+        (etcd_releases.CURRENT, "codedeploy"),
+        (etcd_releases.CURRENT, "rolling"),
+        pytest.param("3.6", "ecs", id="older-3.6-ecs"),
+        pytest.param("3.5", "codedeploy", id="older-3.5-codedeploy"),
+    ],
+)
 def test_only_the_application_ever_gets_in_and_no_secret_leaks(minor, engine, tmp_path):
+    """Each engine and each minor version runs at least once. Only the launcher depends on etcd's
+    version, and it's the same for every engine."""
     subprocess.run(
         [sys.executable, "-m", __name__, engine, tmp_path],
         cwd=etcd_releases.ROOT,
