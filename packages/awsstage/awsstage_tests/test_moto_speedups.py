@@ -1,17 +1,24 @@
 """Tests that the simulator's speedups for moto don't change moto's results."""
 
+import base64
+import hashlib
 import inspect
 import json
 from collections import OrderedDict
 from datetime import date
+from pathlib import Path
 from typing import Any
 
 import pytest
 from botocore import xform_name
+from botocore.loaders import Loader
 from botocore.utils import ArgumentGenerator
 
 from awsstage.core.quick import import_moto
 from awsstage.core.speedups import fast_deepcopy, install_moto_speedups
+from awsstage.core.world import World
+from awsstage.lambdas.code import build_zip_package
+from awsstage.testing.resources import make_role
 
 
 def vary_keys(value: Any) -> Any:
@@ -60,6 +67,31 @@ def test_parsing_a_state_machine_again_reuses_the_tree_but_builds_a_new_program(
     assert first is not second
     with pytest.raises(asl_parser.ASLParserException):
         parse(definition.replace("Succeed", "Succeeds"))
+
+
+def test_a_function_gets_the_zip_that_was_uploaded_last(world: World) -> None:
+    s3, lambdas, role = world.client("s3"), world.client("lambda"), make_role(world, "*")
+    s3.create_bucket(Bucket="shared-zip")
+    for number in range(2):
+        package = build_zip_package({"function.py": f"VERSION = {number}"})
+        s3.put_object(Bucket="shared-zip", Key="code.zip", Body=package)
+        function = lambdas.create_function(
+            FunctionName=f"shared-zip-{number}",
+            Role=role,
+            Runtime="python3.14",
+            Handler="function.handler",
+            Code={"S3Bucket": "shared-zip", "S3Key": "code.zip"},
+        )
+        assert base64.b64decode(function["CodeSha256"]) == hashlib.sha256(package).digest()
+
+
+def test_loaders_with_different_search_paths_list_different_services(tmp_path: Path) -> None:
+    import_moto()
+    (tmp_path / "own" / "2027-01-01").mkdir(parents=True)
+    (tmp_path / "own" / "2027-01-01" / "service-2.json").write_text("{}")
+    standard = Loader().list_available_services("service-2")
+    extended = Loader([str(tmp_path)]).list_available_services("service-2")
+    assert set(extended) - set(standard) == {"own"}
 
 
 @pytest.mark.parametrize("item", [1.5, True, None, "a", date(2026, 1, 1), OrderedDict(a=1)])

@@ -16,7 +16,9 @@ from contextlib import contextmanager
 from types import ModuleType
 from typing import Any
 
+from awsstage.core.botocore_lookups import share_lookups
 from awsstage.core.patching import patch_moto
+from awsstage.core.speedups import skip_other_regions_offerings
 from awsstage.core.world import REGION
 
 # CloudFormation in moto imports every service that has a resource type.
@@ -30,6 +32,7 @@ def read_models_once() -> None:
     import botocore.loaders
 
     patch_moto(botocore.loaders.JSONFileLoader, "load_file", remembering({}), "self file_path")
+    share_lookups()
 
 
 def remembering(known: dict[str, Any]) -> Any:
@@ -79,6 +82,7 @@ def import_moto() -> None:
         lambda self, service_name: [REGION],
         "self service_name",
     )
+    skip_other_regions_offerings()
     with _left_out():
         import moto.cloudformation.parsing  # noqa: F401 # for its own imports
 

@@ -5,14 +5,19 @@ import functools
 import inspect
 import marshal
 import types
+import weakref
+from collections.abc import Callable
+from pathlib import PurePath
 from typing import Any
 
 from awsstage.core.patching import patch_moto
+from awsstage.core.world import REGION
 
 
 @functools.cache
 def install_moto_speedups() -> None:
     """Apply the speed-ups to moto, once for the whole process."""
+    from moto.awslambda import models as lambda_models
     from moto.core import responses
     from moto.core.serialize import ResponseSerializer
     from moto.stepfunctions.parser.asl.component.common.path import result_path
@@ -28,8 +33,24 @@ def install_moto_speedups() -> None:
     patch_moto(AmazonStateLanguageParser, "parse", parse, "definition")
     get_value = _build_caching_getter(ResponseSerializer.get_value)
     patch_moto(ResponseSerializer, "get_value", get_value, "self value key shape")
+    patch_moto(
+        lambda_models, "_s3_content", _build_caching_reader(lambda_models._s3_content), "key"
+    )
     for module in (execute_state, result_path, states, string_expression):
         vars(module)["copy"] = types.SimpleNamespace(**vars(copy) | {"deepcopy": fast_deepcopy})
+
+
+def skip_other_regions_offerings() -> None:
+    """Keep moto's EC2, which must not be imported yet, from reading the instance types of every
+    region. The simulator has only one."""
+    from moto.utilities import utils
+
+    def load_resource(resource: str) -> Any:
+        path = PurePath(resource)
+        is_unused = "instance_type_offerings" in path.parts and not path.name.startswith(REGION)
+        return [] if is_unused else original(resource)
+
+    original = patch_moto(utils, "load_resource", load_resource, "resource")
 
 
 def fast_deepcopy(value: Any) -> Any:
@@ -59,13 +80,32 @@ def _build_caching_parser(original: Any) -> Any:
     """
     from moto.stepfunctions.parser.asl.parse.preprocessor import Preprocessor
 
-    parse_tree = functools.lru_cache(maxsize=16)(lambda definition: original(definition)[1])
+    @functools.lru_cache(maxsize=16)
+    def parse_once(definition: str) -> tuple[list[Any], Any]:
+        program, tree = original(definition)
+        return [program], tree
 
     def parse(definition: str) -> tuple[Any, Any]:
-        tree = parse_tree(definition)
-        return Preprocessor().visit(tree), tree
+        unused_programs, tree = parse_once(definition)
+        try:
+            return unused_programs.pop(), tree
+        except IndexError:
+            return Preprocessor().visit(tree), tree
 
     return parse
+
+
+def _build_caching_reader(original: Callable[[Any], Any]) -> Callable[[Any], Any]:
+    """Wrap the function with which moto reads and hashes a Lambda function's zip, so that the
+    functions that have the same S3 object share one copy."""
+    contents = weakref.WeakKeyDictionary[Any, Any]()
+
+    def read(key: Any) -> Any:
+        if key not in contents:  # an upload always creates a new object
+            contents[key] = original(key)
+        return contents[key]
+
+    return read
 
 
 def _build_caching_getter(original: Any) -> Any:
