@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.service_lifecycle.terminal import Terminal
+from tests.service_lifecycle.test_install import remove_obstacles
 
 FAILED, REFUSED = 1, 4
 INSTALL = "quorumshift install --yes"
@@ -127,11 +128,9 @@ def reinstall_without_a_listener(account, terminal):
     assert any("reinstall the service" in failure["fix"] for failure in list_failures(terminal))
     snapshot = terminal.run_for_json("quorumshift uninstall --yes --delete-service orders")
     assert snapshot["snapshot"]
-    for _ in range(2):  # the first attempt lists the leftovers that are in the way
-        terminal.run(f"{INSTALL} --output json > result.json || true")
-        result = json.loads((terminal.project / "result.json").read_text())
-        for obstacle in result.get("obstacles", ()):
-            terminal.run("\n".join(obstacle["commands"]))
+    terminal.edit_configuration({"service.image_tag": "v2"})  # `install` refuses an older image
+    remove_obstacles(terminal, INSTALL)
+    terminal.run(INSTALL)
     terminal.run("quorumshift doctor")
 
 

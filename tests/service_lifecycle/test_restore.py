@@ -52,13 +52,12 @@ def test_an_interrupted_restore_is_left_alone_until_the_advised_command_runs(eng
     run_as_program(finish_interrupted_restore, engine, tmp_path)
 
 
-def test_the_final_snapshot_is_restored_after_a_new_install_without_daily_snapshots(tmp_path):
-    run_as_program(restore_final_snapshot, "codedeploy", tmp_path)
+def test_restored_data_survives_a_total_loss_and_a_new_install_without_daily_snapshots(tmp_path):
+    run_as_program(lose_every_task_and_then_reinstall, "codedeploy", tmp_path)
 
 
-@pytest.mark.parametrize("engine", ["codedeploy", "rolling"])
-def test_a_total_loss_after_a_restore_brings_the_restored_data_back(engine, tmp_path):
-    run_as_program(lose_every_task_after_a_restore, engine, tmp_path)
+def test_a_total_loss_after_a_restore_brings_a_rolling_services_restored_data_back(tmp_path):
+    run_as_program(lose_every_task_after_a_restore, "rolling", tmp_path)
 
 
 def test_a_snapshot_over_the_quota_is_restored_after_a_total_loss_and_its_advice_works(tmp_path):
@@ -182,8 +181,8 @@ def read_advice(terminal, has_quorum):
     return status["nextCommand"]
 
 
-def restore_final_snapshot(service, terminal):
-    call_etcd(service, "put", KEY)
+def lose_every_task_and_then_reinstall(service, terminal):
+    lose_every_task_after_a_restore(service, terminal)
     removal = terminal.run_for_json("quorumshift uninstall --yes --delete-service orders")
     terminal.run("aws logs delete-log-group --log-group-name /ecs/orders")
     terminal.update_stacks({"raft.snapshot_daily": False})
