@@ -70,10 +70,10 @@ check:
 	$(RUN)/ruff check .
 	$(RUN)/ruff format --check .
 	$(RUN)/lint-imports --no-logo --no-cache scripts/imports.toml
-	$(RUN)/lint-imports --no-logo --no-cache scripts/mode_imports.toml
+	$(RUN)/lint-imports --no-logo --no-cache scripts/annotation_imports.toml
 	$(RUN)/codespell -D - -D scripts/words.txt
 	$(RUN)/ty check --output-format concise
-	$(RUN)/ty check --output-format concise --python-version 3.11 quorumshift/launcher quorumshift/servers/*/launcher
+	$(RUN)/ty check --output-format concise --python-version 3.11 quorumshift/launcher quorumshift/servers/*/launcher packages/guard/*/servers/*/launcher
 	$(RUN)/mypy --config-file scripts/mypy.toml
 
 # Check the locked dependencies of the CLI, its extras and Lambda for known vulnerabilities.

@@ -233,10 +233,11 @@ runs:
         if [ -n "$SETUP_PYTHON" ]; then # outside the default tool cache, it can't find its libpython
           export LD_LIBRARY_PATH="${SETUP_PYTHON%/bin/*}/lib${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}"
         fi
-        modules="$QUORUMSHIFT_HOME" # quorumshift's own repository has them as a folder
+        modules="$QUORUMSHIFT_HOME" # quorumshift's own repository has them as folders
         [ -d "$modules/quorumshift" ] || modules+=/quorumshift.zip
         if [ ! -e "$modules" ]; then
           echo "::error title=quorumshift::This commit lacks $modules. Run quorumshift install, and commit the whole folder with git add --force."
           exit 2
         fi
-        PYTHONPATH="$modules" exec "${FOUND_PYTHON:-$SETUP_PYTHON}" -P -m quorumshift.cli.action
+        PYTHONPATH="$modules:$QUORUMSHIFT_HOME/packages/guard" \
+          exec "${FOUND_PYTHON:-$SETUP_PYTHON}" -P -m quorumshift.cli.action

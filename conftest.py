@@ -10,4 +10,4 @@ if not find_spec("awsstage"):
         "`pip install --no-deps -r requirements-dev.txt` in the repository's root directory."
     )
 
-pytest_plugins = ["awsstage.testing.plugin", "tests.suites"]
+pytest_plugins = ["awsstage.testing.plugin", "tests.common_settings", "tests.suites"]

@@ -35,4 +35,6 @@ class Hook(BuildHookInterface):
         sys.path.insert(0, self.root)
         from quorumshift.install.rendered_workflows import refuse_stale_workflows
 
-        refuse_stale_workflows(Path(self.root, "workflows", "golden"))
+        root = Path(self.root)
+        for golden in (root / "workflows/golden", *root.glob("packages/*/*/workflows/golden")):
+            refuse_stale_workflows(golden, root)

@@ -8,11 +8,11 @@ import statistics
 from dataclasses import dataclass
 
 from benchmarks.page import Section, format_caption, format_table
+from guard_tests.crash.scheduler import JOINING, SHAPES
+from guard_tests.crash.world import KINDS, RollingWorld
 from quorumshift.domain.cluster.observation import quorum
 from quorumshift.states import POLL_DEPLOYMENT
 from tests.crash.faults import read
-from tests.crash.rolling.scheduler import JOINING, SHAPES
-from tests.crash.rolling.world import KINDS, RollingWorld
 
 MAX_ROLLBACK_DELAY_SECONDS = 10.0
 """The goal for the time from the verdict to the rollback, at the 95th percentile."""

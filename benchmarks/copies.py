@@ -17,6 +17,7 @@ from kazoo.protocol.serialization import Create
 from kazoo.security import OPEN_ACL_UNSAFE
 
 from benchmarks.page import Section, format_section
+from guard_tests.servers.zookeeper.cluster import RECONFIG_OPTIONS, SERVER, Ensemble
 from quorumshift.adapters.connection import Deadline
 from quorumshift.servers.etcd.copies import MAX_HASHED_BYTES
 from tests.servers.bench import (
@@ -27,7 +28,6 @@ from tests.servers.bench import (
     write_in_background,
 )
 from tests.servers.etcd.cluster import EtcdBench, server_version
-from tests.servers.zookeeper.cluster import RECONFIG_OPTIONS, SERVER, Ensemble
 
 SAMPLE_KEYS = 4000
 """About what the load of a rehearsal writes."""

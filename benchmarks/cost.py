@@ -12,10 +12,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from benchmarks.page import Section, format_caption, format_table
+from guard_tests.crash.world import FIRST, RollingWorld
 from quorumshift.domain.reconciler.periodic import RECONCILER_INTERVAL_SECONDS
-from quorumshift.guard.model.state import WATCH_SECONDS
+from quorumshift_guard.model.state import WATCH_SECONDS
 from tests.crash.recording import Invocation
-from tests.crash.rolling.world import FIRST, RollingWorld
 from tests.infra.template import merge_stacks
 from tests.sample import FUNCTIONS_OF
 from tests.synthesized import OBSERVES, ROLLING, synthesized

@@ -9,9 +9,9 @@ from collections.abc import Callable
 from typing import Any
 
 from benchmarks.page import Section, format_caption, format_table
+from guard_tests.crash.world import FIRST, KINDS, RollingWorld
 from quorumshift.domain.errors import ChangeRefused, Transient
 from tests.crash.faults import read
-from tests.crash.rolling.world import FIRST, KINDS, RollingWorld
 
 TASK_SECONDS = 120
 MAX_RATIO = 1.1

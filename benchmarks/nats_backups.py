@@ -15,10 +15,10 @@ from awsstage.server import EmbeddedAws
 from benchmarks.page import Section, format_caption, format_table
 from benchmarks.restore.function import BUCKET, connect_to_s3
 from benchmarks.restore.run import run_function
-from quorumshift.servers.nats.loading import SETTLING_SECONDS
+from guard_tests.servers.nats.backups import build_restore_arguments, lose_everything
+from guard_tests.servers.nats.cluster import NatsBench, find_nats_binary
+from quorumshift_guard.servers.nats.loading import SETTLING_SECONDS
 from tests.launcher.tasks import launch_fleet
-from tests.servers.nats.backups import build_restore_arguments, lose_everything
-from tests.servers.nats.cluster import NatsBench, find_nats_binary
 
 MEGABYTES = (10, 500)
 _MESSAGE_BYTES, _BATCH = 10_000, 100

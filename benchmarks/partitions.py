@@ -43,7 +43,7 @@ def _generate_responses(size: int) -> Any:
     from kafka.protocol import admin
     from kafka.protocol.metadata import MetadataResponse
 
-    from tests.servers.kafka.recordings import decode_response, load_recording
+    from guard_tests.servers.kafka.recordings import decode_response, load_recording
 
     names = [f"topic-{number}" for number in range(size // PER_TOPIC)]
 
@@ -88,14 +88,14 @@ def _generate_responses(size: int) -> Any:
 
 def _observe(size: int) -> None:
     """Print the median CPU seconds of an observation, and the process's peak megabytes."""
+    from guard_tests.servers.kafka.recordings import replay
     from quorumshift.adapters.access import Access
     from quorumshift.domain.cluster.observation import Colour, Task
-    from quorumshift.servers.kafka import KIND
-    from quorumshift.servers.kafka.client import KafkaClient
-    from quorumshift.servers.kafka.config import KafkaOptions
-    from quorumshift.servers.kafka.control import KafkaNodes
-    from quorumshift.servers.kafka.view import build_view
-    from tests.servers.kafka.recordings import replay
+    from quorumshift_guard.servers.kafka import KIND
+    from quorumshift_guard.servers.kafka.client import KafkaClient
+    from quorumshift_guard.servers.kafka.config import KafkaOptions
+    from quorumshift_guard.servers.kafka.control import KafkaNodes
+    from quorumshift_guard.servers.kafka.view import build_view
 
     tasks = [Task("", f"127.0.0.{node}", Colour.BLUE, ready=True) for node in (1, 2, 3, 4)]
     client = KafkaClient(9092, 9093, KafkaOptions(), Access())

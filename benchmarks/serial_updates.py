@@ -1,8 +1,8 @@
 """How much longer a guarded deployment takes if a tool updates one service after the other."""
 
 from benchmarks.page import Section, format_caption, format_table
+from guard_tests.crash.world import KINDS, RollingWorld
 from tests.crash.faults import read
-from tests.crash.rolling.world import KINDS, RollingWorld
 
 SERVICES = 5
 TASK_SECONDS = 120

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks.page import Section, format_section, format_spread
+from guard_tests.servers.nats.cluster import NatsBench, find_nats_binary
 from quorumshift.domain.cluster.replica_consistency import Agreement
-from tests.servers.nats.cluster import NatsBench, find_nats_binary
 
 STREAMS, CONSUMERS = 1000, 100
 RUNS = 9

@@ -9,13 +9,12 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from quorumshift import bundle
+from quorumshift import bundle, registry
 from quorumshift.config import Configuration, load
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.domain.text import escape_control_characters
 from quorumshift.install.rendered_workflows import refuse_stale_workflows
 
-from . import terraform
 from .bundled_node import use_bundled_node
 from .jsii_cache import disable_cache_unless_private
 from .packaging import libraries
@@ -61,9 +60,12 @@ def main(arguments: Sequence[str] | None = None) -> None:
     try:
         loaded_files = [(file, load(file, options.overrides)) for file in files]
         if is_terraform:
+            terraform = registry.guard_module("infra.terraform")
             terraform.check_module_inputs(loaded_files, output)
         refuse_conflicts(loaded_files)
-        refuse_stale_workflows(bundle.root() / "workflows" / "golden")
+        refuse_stale_workflows(bundle.root() / "workflows" / "golden", bundle.root())
+        if any(configuration.uses_guard for _, configuration in loaded_files):
+            refuse_stale_workflows(registry.guard_module("workflows").GOLDEN, bundle.root())
     except InvalidConfiguration as error:
         print(escape_control_characters(str(error)), file=sys.stderr)
         raise SystemExit(2) from None

@@ -145,7 +145,7 @@ class LambdaPackages:
 
     def __init__(self, folder: Path, libraries_folder: Path | None = None) -> None:
         self._folder, self._libraries_folder = folder, libraries_folder
-        self._code: dict[str, CodeZip] = {}
+        self._code: dict[tuple[str, bool], CodeZip] = {}
         self._layers: dict[str, Path] = {}
 
     def build(self, configuration: Configuration, workflows: Path = WORKFLOWS) -> Artifacts:
@@ -171,12 +171,14 @@ class LambdaPackages:
 
     def build_code(self, configuration: Configuration) -> CodeZip:
         """Return the functions' zip, which differs between services only in the database's CA
-        file."""
-        certificates = configuration.database.certificates
-        if certificates not in self._code:
+        file, and in whether it has the guard."""
+        certificates, with_guard = configuration.database.certificates, configuration.uses_guard
+        if (key := (certificates, with_guard)) not in self._code:
             target = self._folder / f"code-{len(self._code)}.zip"
-            self._code[certificates] = packages.write_code_zip(ROOT, target, certificates)
-        return self._code[certificates]
+            self._code[key] = packages.write_code_zip(
+                ROOT, target, certificates, with_guard=with_guard
+            )
+        return self._code[key]
 
     def build_layer(self, configuration: Configuration) -> Path | None:
         """Return the layer's zip, or ``None`` if the service needs none. Raises ``CannotBuild``."""

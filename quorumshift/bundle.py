@@ -9,6 +9,8 @@ import zipfile
 from collections.abc import Mapping
 from pathlib import Path
 
+from quorumshift.config.choices import GUARD
+
 _PACKAGE = Path(__file__).resolve().parent
 _INSTALLED_BUNDLE = _PACKAGE / "_bundle"
 NOT_FOR_LAMBDA = ("adopt", "cli", "doctor", "install", "launcher", "probe", "report", "selftest")
@@ -32,13 +34,23 @@ _CLI_ONLY_MODULES = (
     "config/reading.py",
     "domain/overview.py",
     "engines/codedeploy/adopt.py",
-    "guard/command_ports.py",
-    "guard/commands.py",
-    "guard/operator_overrides.py",
-    "servers/declared/only_copy.py",
+    "ports/guard.py",
     "usecases/deployment/deployment_stopper.py",
 )
 """Other modules that only the CLI or a CDK app loads."""
+_GUARD_NOT_FOR_LAMBDA = (
+    "command_ports.py",
+    "commands.py",
+    "infra/",
+    "operator_overrides.py",
+    "servers/declared/only_copy.py",
+    "servers/declared/sidecars.py",
+    "workflows/",
+)
+_GUARD_HANDLERS = f"{GUARD}/tasks/"
+_DEPLOYED_GUARD_HANDLERS = "tasks/rolling/"
+"""The guard's handlers have this place in the zip. CloudFormation updates a function's handler and
+its code in two calls, so moving a handler would fail the invocations between them."""
 
 
 def root() -> Path:
@@ -51,21 +63,43 @@ def get_package_parent() -> Path:
     return _PACKAGE.parent
 
 
-def list_lambda_sources(root: Path) -> dict[str, Path]:
+def find_module_path(module: str) -> Path:
+    """Return the folder of one of our packages, or the path of a module without its suffix."""
+    top, *rest = module.split(".")
+    is_in_checkout = top == GUARD and not (_PACKAGE.parent / GUARD).is_dir()
+    return _PACKAGE.parent.joinpath("packages/guard" if is_in_checkout else "", top, *rest)
+
+
+def list_lambda_sources(root: Path, *, with_guard: bool) -> dict[str, Path]:
     """Return the source files for the Lambda zip, keyed by their paths in the zip.
 
     ``root`` is the folder that holds ``tasks``. If it also has a ``quorumshift`` folder, that copy
     is used instead of the running package.
     """
     package = root / _PACKAGE.name if (root / _PACKAGE.name).is_dir() else _PACKAGE
+    sources = _list_modules(root / "tasks", ()) | _list_modules(package, _CLI_ONLY_MODULES)
+    if with_guard:
+        sources |= _list_modules(find_module_path(GUARD), _GUARD_NOT_FOR_LAMBDA)
+    return {_place_in_zip(path): file for path, file in sources.items()}
+
+
+def name_handler(module: str) -> str:
+    """Return the ``Handler`` property of the Lambda function that this module implements."""
+    return f"{_place_in_zip(module.replace('.', '/')).replace('/', '.')}.handler"
+
+
+def _place_in_zip(path: str) -> str:
+    return path.replace(_GUARD_HANDLERS, _DEPLOYED_GUARD_HANDLERS)
+
+
+def _list_modules(package: Path, excluded_paths: tuple[str, ...]) -> dict[str, Path]:
     excluded_folders = {*NOT_FOR_LAMBDA, _INSTALLED_BUNDLE.name}
     return {
-        file.relative_to(folder.parent).as_posix(): file
-        for folder in (root / "tasks", package)
-        for file in folder.rglob("*.py")
-        if excluded_folders.isdisjoint(file.relative_to(folder).parts)
+        file.relative_to(package.parent).as_posix(): file
+        for file in package.rglob("*.py")
+        if excluded_folders.isdisjoint(file.relative_to(package).parts)
         and file.name not in _CLI_ONLY_FILE_NAMES
-        if file.relative_to(folder).as_posix() not in _CLI_ONLY_MODULES
+        if not file.relative_to(package).as_posix().startswith(excluded_paths)
     }
 
 

@@ -1,5 +1,6 @@
-"""Finds a server kind or an engine by its name. ``quorumshift/config/choices.py`` lists them.
+"""Finds a server kind, an engine or a module of the guard by its name.
 
+``quorumshift/config/choices.py`` lists them.
 Code outside its package asks the object; it never compares the name.
 """
 
@@ -13,6 +14,9 @@ from quorumshift.config.choices import (
     OWN_RAFT,
     SERVERS,
     engine_package,
+    guard_module,
+    has_guard,
+    is_included,
     kind_package,
 )
 
@@ -28,8 +32,22 @@ __all__ = [
     "engine",
     "engine_of_controller",
     "engine_package",
+    "guard_module",
+    "has_guard",
+    "list_engines",
+    "list_servers",
     "server_kind",
 ]
+
+
+def list_servers() -> list[str]:
+    """List the server kinds that this copy of the code includes."""
+    return [name for name, package in SERVERS.items() if is_included(package)]
+
+
+def list_engines() -> list[str]:
+    """List the engines that this copy of the code includes."""
+    return [name for name, package in ENGINES.items() if is_included(package)]
 
 
 def server_kind(name: str) -> ServerKind:
@@ -44,4 +62,4 @@ def engine(name: str) -> Engine:
 
 def engine_of_controller(controller: str) -> str:
     """Return the name of the engine for a deployment controller other than ECS; empty: none."""
-    return next((name for name in ENGINES if engine(name).controller == controller), "")
+    return next((name for name in list_engines() if engine(name).controller == controller), "")

@@ -19,7 +19,6 @@ CONFIGURATION = "quorumshift.toml"
 DEFAULT_SERVER = "http"
 DOCKERFILE = "Dockerfile"
 LAUNCHER = "launcher.pyz"
-_SOURCES = Path(__file__).parents[1]
 _MAIN = """\
 import sys
 
@@ -53,7 +52,7 @@ def build_files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
     # The blue/green engines share a template. Only the rolling engine has a reader class.
     file_names = {
         key: f"{key}.toml" if registry.engine(key).reader_class() else CONFIGURATION
-        for key in registry.ENGINES
+        for key in registry.list_engines()
     }
     templates = {
         engine_name: folder / file
@@ -92,7 +91,7 @@ def creates_service(server: str) -> bool:
 
 def _get_starter_folder(server: str) -> Path:
     # ``SERVERS`` maps each name to its package, such as ``quorumshift.servers.etcd``.
-    return _SOURCES.joinpath(*registry.SERVERS[server].split("."), "starter")
+    return bundle.find_module_path(registry.SERVERS[server]) / "starter"
 
 
 def build_launcher(server: str) -> bytes:
@@ -107,13 +106,13 @@ def build_launcher(server: str) -> bytes:
         f"{package.as_posix()}/__init__.py": b"" for package in server_launcher_folder.parents[:-1]
     }
     for folder in (Path("quorumshift", "launcher"), server_launcher_folder):
-        for file in sorted((_SOURCES / folder).glob("*.py")):
+        for file in sorted(bundle.find_module_path(".".join(folder.parts)).glob("*.py")):
             sources[(folder / file.name).as_posix()] = file.read_bytes()
-    sources["quorumshift/domain/__init__.py"] = b""
+    sources |= {"quorumshift/__init__.py": b"", "quorumshift/domain/__init__.py": b""}
     version_modules = ("quorumshift.domain.releases", "quorumshift.domain.version_numbers")
     for shared_module in (*version_modules, *kind.launcher_imports):
         path = f"{shared_module.replace('.', '/')}.py"
-        sources[path] = (_SOURCES / path).read_bytes()
+        sources[path] = bundle.find_module_path(shared_module).with_suffix(".py").read_bytes()
     sources |= _read_library_files("h11")  # the launcher's HTTP library
     return bundle.zip_files(sources, b"#!/usr/bin/env python3\n")
 

@@ -47,7 +47,6 @@ if TYPE_CHECKING:
     from quorumshift.domain.upgrades import IrreversibleUpgrades
     from quorumshift.engines.blue_green import BlueGreen, HandoverPorts
     from quorumshift.engines.blue_green.backups import BackupLog
-    from quorumshift.guard.command_ports import RollingServices
     from quorumshift.ports.deployments import (
         AlarmReader,
         Deployments,
@@ -55,6 +54,7 @@ if TYPE_CHECKING:
         Evidence,
         ExecutionSequence,
     )
+    from quorumshift.ports.guard import Guard
     from quorumshift.ports.raft import (
         CutOffs,
         Fencing,
@@ -1020,7 +1020,7 @@ class Wiring:
     # What only commands use.
 
     @cached_property
-    def node_by_node(self) -> RollingServices | None:
+    def node_by_node(self) -> Guard | None:
         """``None``: the engine shifts traffic."""
         reader = self.engine.reader_class()
         return reader(self.deployments, self.executions, self.definitions) if reader else None

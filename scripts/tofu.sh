@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs OpenTofu and the AWS provider from conda-forge into .tools/tofu, for tests/clients.
+# Installs OpenTofu and the AWS provider from conda-forge into .tools/tofu, for packages/guard/guard_tests/deployment_tools.
 set -eu
 exec >&2
 cd "$(dirname "$0")/.."

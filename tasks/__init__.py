@@ -5,5 +5,5 @@ docstring is where Step Functions stores that result in the execution's data. *B
 tasks and *green* the new ones. The *handover* moves the Raft votes from blue to green.
 
 These handlers serve the blue/green engines, ``codedeploy`` and ``ecs``. The ``rolling`` engine
-shares those that build and notify, and has its own in ``rolling/``.
+shares those that build and notify, and has its own in the guard's package.
 """

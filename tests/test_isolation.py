@@ -25,7 +25,7 @@ def test_nothing_of_the_user_is_seen():
 """
 
 
-@pytest.mark.parametrize("conftest", ["tests.conftest", "awsstage_tests.conftest"])
+@pytest.mark.parametrize("conftest", ["tests.common_settings", "awsstage_tests.conftest"])
 def test_conftest_hides_the_developers_aws_variables_and_credential_files(conftest, tmp_path):
     keys = "aws_access_key_id = a\naws_secret_access_key = b\n"
     (tmp_path / ".aws").mkdir()

@@ -15,12 +15,13 @@ from quorumshift import registry
 pytestmark = pytest.mark.extended
 
 ROOT = Path(__file__).parents[1]
+PACKAGES = ("quorumshift", "infra", "tasks", "workflows")
 PLUGIN_PACKAGES = {**registry.SERVERS, **registry.ENGINES}
 SELECTORS = {"dialect", "engine", "server", "server_kind", "kind"}
 """Names of variables and attributes that hold a server type, an engine, or the name of either."""
 AMBIGUOUS = {"http", "ecs"}
 """Names that are also a URL scheme or an AWS service. They count only next to a selector."""
-PRESET_MODULES = ("quorumshift.doctor.preset_", "quorumshift.servers.declared.upgrades")
+PRESET_MODULES = ("quorumshift.doctor.preset_", "quorumshift_guard.servers.declared.upgrades")
 """In these modules, "kafka" names the preset, and not the server kind."""
 
 
@@ -29,8 +30,10 @@ def find_plugin_references(source, module):
     foreign = {
         name: package
         for name, package in PLUGIN_PACKAGES.items()
-        if not f"{module}.".startswith((f"{package}.", f"tasks.{name}.", f"infra.engines.{name}."))
+        if not f"{module}.".startswith((f"{package}.", f"infra.engines.{name}."))
     }
+    if module.startswith("quorumshift_guard."):  # all of it belongs to this engine
+        foreign.pop("rolling", None)
     tree = ast.parse(source)
     constants = {
         target.id: node.value.value
@@ -70,12 +73,15 @@ def find_plugin_references(source, module):
 def scan_source(find):
     return [
         location
-        for package in ("quorumshift", "infra", "tasks", "workflows")
-        for file in (ROOT / package).rglob("*.py")
+        for package in (
+            *(ROOT / name for name in PACKAGES),
+            ROOT / "packages/guard/quorumshift_guard",
+        )
+        for file in package.rglob("*.py")
         if file != ROOT / "quorumshift/config/choices.py"
         if file != ROOT / "quorumshift/config/migration.py"  # old formats name their engines
         for location in find(
-            file.read_text(), ".".join(file.relative_to(ROOT).with_suffix("").parts)
+            file.read_text(), ".".join(file.relative_to(package.parent).with_suffix("").parts)
         )
     ]
 

@@ -69,4 +69,4 @@ def test_the_launcher_loads_on_debians_python(tmp_path, server):
     )
     ran = run_debian_python("-c", import_everything, launcher, PYTHONPATH=str(launcher))
     assert ran.returncode == 0, ran.stderr
-    assert f"quorumshift.servers.{server}.launcher" in ran.stdout
+    assert f".servers.{server}.launcher" in ran.stdout

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[1]
-TRANSITIONS_FILE = "quorumshift/guard/decisions/change/transitions.py"
+TRANSITIONS_FILE = "packages/guard/quorumshift_guard/decisions/change/transitions.py"
 
 
 @pytest.mark.slow

@@ -5,6 +5,8 @@ import json
 from pathlib import Path
 from typing import Any
 
+from quorumshift import registry
+
 GOLDEN = Path(__file__).parent / "golden"
 NAMES = ("deploy", "handover")
 VARIANTS = ("guard", "repair")
@@ -16,4 +18,5 @@ def machine(name: str) -> dict[str, Any]:
 
     ``name`` is one of :data:`NAMES` or :data:`VARIANTS`.
     """
-    return dict(json.loads((GOLDEN / f"{name}.asl.json").read_text(encoding="utf-8")))
+    folder = registry.guard_module("workflows").GOLDEN if name in VARIANTS else GOLDEN
+    return dict(json.loads((folder / f"{name}.asl.json").read_text(encoding="utf-8")))

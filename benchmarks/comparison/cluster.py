@@ -11,13 +11,13 @@ from unittest import mock
 
 from greenlet import getcurrent
 
+from guard_tests.crash import scheduler
+from guard_tests.crash.world import KINDS, OLD, RollingWorld
+from guard_tests.simulations.terminal import Terminal, keyboard
 from quorumshift.cli.main import main
 from tests.crash import service as task_timing
 from tests.crash.faults import read
 from tests.crash.recording import Invocation
-from tests.crash.rolling import scheduler
-from tests.crash.rolling.world import KINDS, OLD, RollingWorld
-from tests.engines.rolling.terminal import Terminal, keyboard
 
 MINUTE, HOUR, DAY = 60, 3600, 86_400
 EXITS_AT_START: str = scheduler.CRASHES

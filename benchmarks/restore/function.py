@@ -74,11 +74,12 @@ def _connect(server: str) -> tuple[Fencing, SnapshotSource]:
 
 
 def _connect_to_nats() -> tuple[Any, SnapshotSource]:
-    """Log in as ``tests.servers.nats.cluster`` does. Other servers' functions import no nats-py."""
-    from quorumshift.servers.nats.client import NatsClient
-    from quorumshift.servers.nats.config import CLIENT_PORT
-    from quorumshift.servers.nats.control import NatsRaft
-    from quorumshift.servers.nats.snapshots import StreamSnapshots
+    """Log in as ``guard_tests.servers.nats.cluster`` does. Other servers' functions import no
+    nats-py."""
+    from quorumshift_guard.servers.nats.client import NatsClient
+    from quorumshift_guard.servers.nats.config import CLIENT_PORT
+    from quorumshift_guard.servers.nats.control import NatsRaft
+    from quorumshift_guard.servers.nats.snapshots import StreamSnapshots
 
     login = NodeCredentials(username="guard", password="not-a-secret")
     client = NatsClient(CLIENT_PORT, Access(lambda: login))

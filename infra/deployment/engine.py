@@ -1,7 +1,7 @@
 """The seam between the stacks and their engine.
 
-Each engine has a module in ``infra/engines`` with a subclass of :class:`EngineResources` named
-``Resources``.
+Each engine has a subclass of :class:`EngineResources` named ``Resources``. A blue/green engine's is
+in ``infra/engines``, and the guard's is in its own package.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from aws_cdk import Environment, Stack
 from aws_cdk import aws_events as events
 from constructs import Construct
 
+from quorumshift import registry
 from quorumshift.config import Configuration
 
 from ..packaging.packages import Artifacts
@@ -97,4 +98,6 @@ class EngineResources:
 
 def resources_of(configuration: Configuration) -> type[EngineResources]:
     """Load the configured engine's part of the deployment stack."""
+    if not configuration.is_blue_green:
+        return registry.guard_module("infra.engine").Resources
     return import_module(f"..engines.{configuration.deployment.engine}", __package__).Resources

@@ -366,14 +366,14 @@ class PeriodicSchedule(Construct):
     ) -> None:
         super().__init__(scope, "Keeper")
         names = arns.names
-        role = _create_scheduler_role(
+        role = create_scheduler_role(
             self,
             arns,
             f"Invokes {names.function(KEEP)} on a schedule",
             allow("lambda:InvokeFunction", arns.function(KEEP)),
             allow("sqs:SendMessage", arns.undelivered()),
         )
-        _schedule_periodic_reconciler(self, names, function, role, dead_letters)
+        schedule_periodic_reconciler(self, names, function, role, dead_letters)
 
 
 class SnapshotSchedule(Construct):
@@ -381,14 +381,14 @@ class SnapshotSchedule(Construct):
 
     def __init__(self, scope: Construct, arns: Arns, dead_letters: sqs.IQueue) -> None:
         super().__init__(scope, "SnapshotSchedule")
-        role = _create_scheduler_role(
+        role = create_scheduler_role(
             self,
             arns,
             f"Invokes {arns.names.function(SAVE_SNAPSHOT)} on a schedule",
             allow("lambda:InvokeFunction", arns.function(SAVE_SNAPSHOT)),
             allow("sqs:SendMessage", arns.undelivered()),
         )
-        _schedule_daily_snapshot(self, arns, role, dead_letters)
+        schedule_daily_snapshot(self, arns, role, dead_letters)
 
 
 class PingSchedule(Construct):
@@ -401,13 +401,13 @@ class PingSchedule(Construct):
 
     def __init__(self, scope: Construct, arns: Arns) -> None:
         super().__init__(scope, "Pings")
-        role = _create_scheduler_role(
+        role = create_scheduler_role(
             self,
             arns,
             f"Keeps the Lambda functions for {arns.names.service} active",
             allow("states:StartExecution", arns.state_machine(arns.names.pings)),
         )
-        _schedule_pings(self, arns, role)
+        schedule_pings(self, arns, role)
 
 
 class CanarySchedule(Construct):
@@ -423,54 +423,17 @@ class CanarySchedule(Construct):
         super().__init__(scope, "Schedule")
         names = arns.names
         deploy_arn = arns.state_machine(names.deploy)
-        role = _create_scheduler_role(
+        role = create_scheduler_role(
             self,
             arns,
             f"Starts {names.deploy} on a schedule",
             allow("states:StartExecution", deploy_arn),
             allow("sqs:SendMessage", arns.undelivered()),
         )
-        _schedule_canary(self, configuration, deploy_arn, CANARY_REQUEST, role, dead_letters)
+        schedule_canary(self, configuration, deploy_arn, CANARY_REQUEST, role, dead_letters)
 
 
-class GuardSchedules(Construct):
-    """A guard's schedules, which share one role: the periodic reconciler, the pings and, if they're
-    enabled, the daily snapshot and the canary deployment."""
-
-    def __init__(
-        self,
-        scope: Construct,
-        configuration: Configuration,
-        arns: Arns,
-        keep_function: lambda_.IFunction,
-        dead_letters: sqs.IQueue,
-    ) -> None:
-        super().__init__(scope, "Keeper")
-        names = arns.names
-        has_canary = configuration.schedule.enabled
-        pings_arn, deploy_arn = arns.state_machine(names.pings), arns.state_machine(names.deploy)
-        machines = (pings_arn, deploy_arn) if has_canary else (pings_arn,)
-        functions = (KEEP, SAVE_SNAPSHOT) if configuration.raft.daily_snapshot_days else (KEEP,)
-        role = _create_scheduler_role(
-            self,
-            arns,
-            f"Runs the schedules for {names.root}",
-            allow("lambda:InvokeFunction", *map(arns.function, functions)),
-            allow("states:StartExecution", *machines),
-            allow("sqs:SendMessage", arns.undelivered()),
-        )
-        _schedule_periodic_reconciler(self, names, keep_function, role, dead_letters)
-        _schedule_pings(self, arns, role)
-        if configuration.raft.daily_snapshot_days:
-            _schedule_daily_snapshot(self, arns, role, dead_letters)
-        if has_canary:  # a guard shifts no traffic, so it takes no deployment configuration
-            request = {
-                key: value for key, value in CANARY_REQUEST.items() if key != "deploymentConfig"
-            }
-            _schedule_canary(self, configuration, deploy_arn, request, role, dead_letters)
-
-
-def _schedule_daily_snapshot(
+def schedule_daily_snapshot(
     scope: Construct, arns: Arns, role: iam.IRole, dead_letters: sqs.IQueue
 ) -> None:
     _Schedule(
@@ -492,7 +455,7 @@ def _schedule_daily_snapshot(
     )
 
 
-def _schedule_pings(scope: Construct, arns: Arns, role: iam.IRole) -> None:
+def schedule_pings(scope: Construct, arns: Arns, role: iam.IRole) -> None:
     """Schedule the pings, without a dead-letter queue: losing two in a row does no harm."""
     pings_arn = arns.state_machine(arns.names.pings)
     _Schedule(
@@ -507,7 +470,7 @@ def _schedule_pings(scope: Construct, arns: Arns, role: iam.IRole) -> None:
     )
 
 
-def _schedule_periodic_reconciler(
+def schedule_periodic_reconciler(
     scope: Construct,
     names: Names,
     keep_function: lambda_.IFunction,
@@ -534,7 +497,7 @@ def _schedule_periodic_reconciler(
     )
 
 
-def _schedule_canary(
+def schedule_canary(
     scope: Construct,
     configuration: Configuration,
     deploy_arn: str,
@@ -560,7 +523,7 @@ def _schedule_canary(
     )
 
 
-def _create_scheduler_role(
+def create_scheduler_role(
     scope: Construct, arns: Arns, description: str, *statements: dict[str, Any]
 ) -> iam.IRole:
     return exact_role(

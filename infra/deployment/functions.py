@@ -15,7 +15,7 @@ from aws_cdk import aws_logs as logs
 from aws_cdk import aws_sqs as sqs
 from constructs import Construct
 
-from quorumshift import registry
+from quorumshift import bundle, registry
 from quorumshift.config import Configuration
 from quorumshift.config.keys import TRANSFER
 from quorumshift.config.settings import Settings
@@ -162,7 +162,7 @@ class Functions(Construct):
             architecture=_ARCHITECTURES[options.architecture],
             code=create_code(self._artifacts.code),
             layers=self._layers,
-            handler=f"{spec.module}.handler",
+            handler=bundle.name_handler(spec.module),
             memory_size=spec.memory,
             timeout=Duration.seconds(self._timeout(spec)),
             reserved_concurrent_executions=(spec.reserved if options.reserve else 0) or None,

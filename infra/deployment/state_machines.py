@@ -25,7 +25,6 @@ from quorumshift.config.github_trust import ISSUER, build_trust_conditions
 from quorumshift.function_specs import PINGED
 from quorumshift.install.rendered_workflows import refuse_stale_workflows
 from quorumshift.names import PING, Names
-from quorumshift.states import STATES
 
 from ..permissions.actions import LOG_DELIVERY, SAMPLED_TRACING
 from ..permissions.grants import Arns, Grants, allow
@@ -51,7 +50,7 @@ class StateMachines(Construct):
         token_queue: sqs.IQueue,
     ) -> None:
         super().__init__(scope, "Workflows")
-        refuse_stale_workflows(definitions)
+        refuse_stale_workflows(definitions, definitions.parents[1])
         arns = {state: function.function_arn for state, function in functions.items()}
         # A waiting execution sends its task token to the queue, so that an event can wake it early.
         self._substitutions = {**arns, "Waits": token_queue.queue_url, "SendToken": _SEND_TOKEN}
@@ -65,13 +64,13 @@ class StateMachines(Construct):
         )
         pinged_functions = [name for name in PINGED if name in functions]
         grant = allow("lambda:InvokeFunction", *(arns[name] for name in pinged_functions))
-        role = _create_role(self, "Pings", f"State machine {names.pings}", [grant])
-        log_group = _create_log_group(self, "Pings", names.pings)
-        _create_state_machine(
+        role = create_role(self, "Pings", f"State machine {names.pings}", [grant])
+        log_group = create_log_group(self, "Pings", names.pings)
+        create_state_machine(
             self,
             "Pings",
             names.pings,
-            _build_pings_definition(pinged_functions),
+            build_pings_definition(pinged_functions),
             arns,
             role,
             log_group,
@@ -84,63 +83,19 @@ class StateMachines(Construct):
         grants = [
             self._grants[key] for key in _list_placeholders(definition) if key in self._grants
         ]
-        role = _create_role(self, construct_id, f"State machine {name}", grants)
-        return _create_state_machine(
+        role = create_role(self, construct_id, f"State machine {name}", grants)
+        return create_state_machine(
             self,
             construct_id,
             name,
             definition,
             self._substitutions,
             role,
-            _create_log_group(self, construct_id, name),
+            create_log_group(self, construct_id, name),
         )
 
 
-class GuardMachines(Construct):
-    """The state machines of a guard, with one role and one log group: ``deploy``, ``handover``,
-    and ``pings``.
-
-    ``pings`` invokes each function, so that one schedule keeps them all active.
-    """
-
-    def __init__(
-        self,
-        scope: Construct,
-        arns: Arns,
-        definitions: Path,
-        functions: Mapping[str, lambda_.Function],
-    ) -> None:
-        super().__init__(scope, "Workflows")
-        refuse_stale_workflows(definitions)
-        names = arns.names
-        function_arns = {name: function.function_arn for name, function in functions.items()}
-        # Every placeholder needs a value, even if this guard lacks the function. Executions never
-        # reach the states of such a function.
-        substitutions = {name: arns.function(name) for name in STATES} | function_arns
-        pinged_functions = [name for name in PINGED if name in functions]
-        # This also covers every function that ``deploy`` and ``handover`` invoke.
-        grant = allow("lambda:InvokeFunction", *(function_arns[name] for name in pinged_functions))
-        role = _create_role(self, "Shared", f"State machines for {names.root}", [grant])
-        log_group = _create_log_group(self, "Shared", names.root)
-        # A guard's ``handover`` machine repairs the cluster: it replaces dead voters.
-        machines = (("Deploy", names.deploy, "guard"), ("Handover", names.handover, "repair"))
-        for construct_id, name, file_stem in machines:
-            definition = (definitions / f"{file_stem}.asl.json").read_text(encoding="utf-8")
-            _create_state_machine(
-                self, construct_id, name, definition, substitutions, role, log_group
-            )
-        _create_state_machine(
-            self,
-            "Pings",
-            names.pings,
-            _build_pings_definition(pinged_functions),
-            substitutions,
-            role,
-            log_group,
-        )
-
-
-def _build_pings_definition(functions: Sequence[str]) -> str:
+def build_pings_definition(functions: Sequence[str]) -> str:
     """Return the JSON of a state machine that pings each function in turn.
 
     Errors are ignored: a call that fails because the function is inactive still reactivates it.
@@ -169,7 +124,7 @@ def _list_placeholders(definition: str) -> list[str]:
     return sorted(set(_PLACEHOLDER.findall(definition)))
 
 
-def _create_state_machine(
+def create_state_machine(
     scope: Construct,
     construct_id: str,
     name: str,
@@ -198,7 +153,7 @@ def _create_state_machine(
     )
 
 
-def _create_log_group(scope: Construct, construct_id: str, name: str) -> logs.ILogGroup:
+def create_log_group(scope: Construct, construct_id: str, name: str) -> logs.ILogGroup:
     return logs.LogGroup(
         scope,
         f"{construct_id}Logs",
@@ -210,7 +165,7 @@ def _create_log_group(scope: Construct, construct_id: str, name: str) -> logs.IL
     )
 
 
-def _create_role(
+def create_role(
     scope: Construct, construct_id: str, description: str, grants: list[dict[str, Any]]
 ) -> iam.IRole:
     """Create a state machine's role, with ``grants`` and the permissions for logging and

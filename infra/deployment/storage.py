@@ -12,10 +12,9 @@ from aws_cdk import aws_s3 as s3
 from constructs import Construct
 
 from quorumshift.config import Configuration
-from quorumshift.config.reading import as_stored
-from quorumshift.config.settings import bootstrap_table, evidence_group, guard_table, owner_table
+from quorumshift.config.settings import bootstrap_table, evidence_group, owner_table
 from quorumshift.domain.snapshots.retention import DAILY
-from quorumshift.names import CDK_PATH_KEY, GUARD_CONFIG_KEY, Names
+from quorumshift.names import Names
 
 from ..permissions.roles import accept
 
@@ -53,7 +52,7 @@ class BootstrapTable(Construct):
 
     def __init__(self, scope: Construct, names: Names) -> None:
         super().__init__(scope, "Bootstrap")
-        table = _create_table(self, bootstrap_table(names.store))
+        table = create_table(self, bootstrap_table(names.store))
         accept(table, "DDB3", "restoring an older bootstrap record would be unsafe")
 
 
@@ -62,31 +61,11 @@ class OwnerTable(Construct):
 
     def __init__(self, scope: Construct, names: Names) -> None:
         super().__init__(scope, "Owner")
-        table = _create_table(self, owner_table(names.store))
+        table = create_table(self, owner_table(names.store))
         accept(table, "DDB3", "the record matters only while its execution is running")
 
 
-class GuardTable(Construct):
-    """The table with a guard's state. It's deleted with its stack, so the next guard starts from
-    whatever is running then.
-
-    The resource's metadata stores the configuration and the stack's path in the CDK app. The
-    template's own metadata wouldn't work, because changing it doesn't trigger a stack update.
-    """
-
-    def __init__(self, scope: Construct, configuration: Configuration) -> None:
-        super().__init__(scope, "State")
-        table = _create_table(self, guard_table(configuration.names.store))
-        table.add_metadata(GUARD_CONFIG_KEY, as_stored(configuration))
-        table.add_metadata(CDK_PATH_KEY, scope.node.path)
-        accept(
-            table,
-            "DDB3",
-            "restored state would be stale, and the evidence log keeps the audit trail",
-        )
-
-
-def _create_table(scope: Construct, name: str) -> dynamodb.CfnTable:
+def create_table(scope: Construct, name: str) -> dynamodb.CfnTable:
     table_class = dynamodb.CfnTable
     return table_class(
         scope,

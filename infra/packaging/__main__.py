@@ -28,7 +28,7 @@ def build(target: Path) -> list[Path]:
     """Write all packages to ``target`` and return them. Raises ``CannotBuild``."""
     shutil.rmtree(target / "functions", ignore_errors=True)
     (target / "functions").mkdir(parents=True)
-    code = packages.write_code_zip(ROOT, target / "functions.zip").file
+    code = packages.write_code_zip(ROOT, target / "functions.zip", with_guard=True).file
     written = [code]
     for name in PACKAGES:
         written.append(shutil.copyfile(code, target / "functions" / f"{to_kebab_case(name)}.zip"))

@@ -17,7 +17,7 @@ from collections.abc import Collection, Iterator
 from pathlib import Path
 
 from quorumshift.config import Configuration
-from quorumshift.registry import SERVERS, server_kind
+from quorumshift.registry import list_servers, server_kind
 
 REQUIREMENTS_FILE = Path(__file__).with_name("libraries.txt")
 """The ``functions`` dependency group, as ``uv export`` writes it."""
@@ -48,7 +48,9 @@ def needs_libraries(configuration: Configuration) -> bool:
 
 def find_unused(configuration: Configuration) -> tuple[str, ...]:
     """Return the libraries that are packaged only for other servers."""
-    other_servers = (server_kind(name) for name in SERVERS if name != configuration.raft.dialect)
+    other_servers = (
+        server_kind(name) for name in list_servers() if name != configuration.raft.dialect
+    )
     return tuple(library for kind in other_servers for library in kind.own_libraries)
 
 

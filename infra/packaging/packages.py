@@ -40,7 +40,7 @@ class CodeZip:
 class Artifacts:
     """The files that functions and state machines are deployed from.
 
-    ``workflows``: the folder with the rendered state machines.
+    ``workflows``: the folder with the pipeline's rendered state machines.
     ``libraries``: the zip of the layer, or ``None`` if the service needs none.
     ``cryptography``: the zip of the layer that creates certificates, if the service needs it.
     """
@@ -51,12 +51,15 @@ class Artifacts:
     cryptography: Path | None = None
 
 
-def write_code_zip(root: Path, target: Path, certificates: str = "") -> CodeZip:
+def write_code_zip(
+    root: Path, target: Path, certificates: str = "", *, with_guard: bool
+) -> CodeZip:
     """Write the functions' zip to the file ``target``.
 
     ``certificates`` is the path of the database's CA certificates, if the zip must include them.
     """
-    files = {name: file.read_bytes() for name, file in bundle.list_lambda_sources(root).items()}
+    sources = bundle.list_lambda_sources(root, with_guard=with_guard)
+    files = {name: file.read_bytes() for name, file in sources.items()}
     if certificates:
         files[DATABASE_CA] = read_certificates(Path(certificates)).encode()
     contents = tuple(sorted(files.items()))

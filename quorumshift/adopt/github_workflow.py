@@ -14,6 +14,7 @@ from quorumshift.adopt.git_repository import find_github_name
 from quorumshift.adopt.workflow_file import Workflow, escape_pattern, quote
 from quorumshift.adopt.workflow_review import Target, find_steps
 from quorumshift.config import Configuration
+from quorumshift.config.choices import ENGINES, GUARD
 from quorumshift.config.folders import find_root, find_task_definition
 from quorumshift.config.inheritance import read_config_file
 from quorumshift.domain.environments import is_protected
@@ -93,7 +94,10 @@ def connect_to_github(draft: Draft, context: Path) -> None:
     for old, new in edits.items():
         text = text.replace(old, new)
     draft.files[Path(os.path.relpath(workflow))] = text.encode()
-    draft.files |= local_action.build_files(Path(os.path.relpath(root / action)))
+    engine = tables.get("deployment", {}).get("engine", "")
+    with_guard = ENGINES.get(engine, "").startswith(GUARD)
+    action_folder = Path(os.path.relpath(root / action))
+    draft.files |= local_action.build_files(action_folder, with_guard=with_guard)
     draft.summary = f"The workflow deploys the {branch} branch of {repository or 'the repository'}."
 
 

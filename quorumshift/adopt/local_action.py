@@ -13,10 +13,14 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from quorumshift import bundle, registry
+from quorumshift.config.choices import GUARD
 from quorumshift.domain.releases import VERSION
 
 METADATA, MODULES = "action.yml", "quorumshift.zip"
 _HEADER = "# Written by quorumshift"
+_GUARD_MODULES = (f"{GUARD}.cli.action", f"{GUARD}.report.execution")
+"""The action loads these through the registry."""
+_PLUGINS = ("quorumshift.servers", "quorumshift.engines", f"{GUARD}.servers", f"{GUARD}.engine")
 _GIT_RULES = {
     # A folder's own rules override its parents', such as `*.zip`, `* text` or Git LFS.
     ".gitignore": f"!/{METADATA}\n!/{MODULES}\n!/.git*\n".encode(),
@@ -29,12 +33,12 @@ def name_folder(service: str) -> str:
     return f".github/actions/quorumshift-{service}"
 
 
-def build_files(folder: Path) -> dict[Path, bytes]:
+def build_files(folder: Path, *, with_guard: bool) -> dict[Path, bytes]:
     """Return the files of a copy in this folder. The same release gives the same files."""
     header = f"{_HEADER} {VERSION}. Don't edit this folder: `quorumshift install` replaces it.\n"
     files = {
         METADATA: header.encode() + (bundle.root() / METADATA).read_bytes(),
-        MODULES: zip_modules(bundle.get_package_parent()),
+        MODULES: zip_modules(bundle.get_package_parent(), with_guard=with_guard),
         **_GIT_RULES,
     }
     return {folder / name: content for name, content in files.items()}
@@ -47,11 +51,11 @@ def is_copy(folder: Path) -> bool:
     return folder.match(name_folder("*")) and not os.path.lexists(folder / "action.yaml")
 
 
-def find_outdated(folder: Path) -> dict[Path, bytes]:
+def find_outdated(folder: Path, *, with_guard: bool) -> dict[Path, bytes]:
     """Return the files that the folder lacks, or has from another release."""
     return {
         file: content
-        for file, content in build_files(folder).items()
+        for file, content in build_files(folder, with_guard=with_guard).items()
         if _unpack(_read(file)) != _unpack(content)
     }
 
@@ -74,30 +78,30 @@ def _unpack(content: bytes) -> object:
 
 
 @functools.cache
-def zip_modules(sources: Path) -> bytes:
+def zip_modules(sources: Path, *, with_guard: bool = False) -> bytes:
     """Zip every module in ``sources`` that the action can import, and their ``assets`` folders."""
     # The configuration's reader imports these packages by name.
     packages = (*registry.SERVERS.values(), *registry.ENGINES.values())
     pending = ["quorumshift.cli.action.__main__", *(f"{name}.config" for name in packages)]
-    seen, files = set[str](), dict[Path, bytes]()
+    pending += _GUARD_MODULES
+    included = ("quorumshift", GUARD) if with_guard else ("quorumshift",)
+    seen, files = set[str](), dict[str, bytes]()
     while pending:
-        if (module := pending.pop()) in seen or not module.startswith("quorumshift"):
+        if (module := pending.pop()) in seen or module.partition(".")[0] not in included:
             continue
         seen.add(module)
         pending.append(module.rpartition(".")[0])
-        path = sources.joinpath(*module.split("."))
+        root = bundle.find_module_path(GUARD).parent if module.startswith(GUARD) else sources
+        path = root.joinpath(*module.split("."))
         # Windows and macOS would find the file clients.py for the class Clients.
         for file in (path / "__init__.py", path.with_suffix(".py")) if module.islower() else ():
             if file.is_file():
-                files[file] = file.read_bytes()
-                files |= {asset: asset.read_bytes() for asset in path.glob("assets/[!.]*")}
+                for member in (file, *path.glob("assets/[!.]*")):
+                    files[member.relative_to(root).as_posix()] = member.read_bytes()
                 # Servers and engines import their clients on demand, which the action never does.
-                is_plugin = module.startswith(("quorumshift.servers", "quorumshift.engines"))
-                pending += _list_imports(
-                    ast.parse(files[file]), is_plugin and path.name != "config"
-                )
-    by_name = {file.relative_to(sources).as_posix(): content for file, content in files.items()}
-    return bundle.zip_files(dict(sorted(by_name.items())))
+                skip_functions = module.startswith(_PLUGINS) and path.name != "config"
+                pending += _list_imports(ast.parse(file.read_bytes()), skip_functions)
+    return bundle.zip_files(dict(sorted(files.items())))
 
 
 def _list_imports(node: ast.AST, skip_functions: bool) -> Iterator[str]:

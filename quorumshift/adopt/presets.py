@@ -6,9 +6,8 @@ alternative sections for nodes with and without persistent volumes.
 """
 
 import re
-from pathlib import Path
 
-from quorumshift import registry
+from quorumshift import bundle, registry
 
 UNTESTED = "NOT TESTED"
 """Begins a comment in a preset that has never run against its server."""
@@ -17,7 +16,7 @@ OTHER = "other"
 _STORAGE_SECTIONS = re.compile(
     r"# With volumes:\n(.*)# On disks that end with their tasks:\n(.*)# In both cases:\n", re.S
 )
-_FOLDER = Path(__file__).parents[2].joinpath(*registry.SERVERS[registry.ANY_SERVER].split("."))
+_FOLDER = bundle.find_module_path(registry.SERVERS[registry.ANY_SERVER])
 _FILE_TEMPLATE = """\
 # Guards a running cluster with one ECS service for each node.
 # TO DO: fill in your services, network and container, or use `quorumshift init --from-service`.

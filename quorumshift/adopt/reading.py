@@ -40,9 +40,9 @@ from quorumshift.domain.deployment.existing_service import hook_roles, listener_
 from quorumshift.domain.deployment.strategy import get_shift_minutes, identify_strategy
 from quorumshift.domain.ecs.services import Service, Target
 from quorumshift.domain.ecs.task_definitions import Definition
+from quorumshift.domain.ecs.volumes import keeps_data
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.images import EcrRegistry
-from quorumshift.guard.service_requirements import keeps_data
 
 T = TypeVar("T")
 Json = Mapping[str, Any]

@@ -11,6 +11,7 @@ from quorumshift.config.choices import SERVERS
 from quorumshift.config.keys import VERIFY_FULL
 from quorumshift.domain.recovery.quorum_recovery import ManualStep
 from quorumshift.domain.snapshots.retention import SavedSnapshot, format_snapshot_timestamp
+from quorumshift.ports.guard import Guard
 from quorumshift.servers.restore import SNAPSHOT_FILE, RestoreTarget
 
 
@@ -49,7 +50,7 @@ def build_restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[Manu
         "which the on-call policy doesn't grant.",
         (aws_command("s3", "cp", snapshot.location, SNAPSHOT_FILE),),
     )
-    if service.configuration.is_blue_green:  # the steps below need a guard
+    if not (guard := service.wiring.node_by_node):  # the steps below need a guard
         manual = ("quorumshift manual recovery#by-hand",)
         return download, ManualStep("Restore it with your server's own tools.", manual)
     now, settings = service.wiring.clock.now(), service.wiring.settings
@@ -61,7 +62,7 @@ def build_restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[Manu
     else:  # a generated secret has a CA even then, which --secret-file rejects without TLS
         print_secret += " | jq '{username, password}'"
     target = RestoreTarget(
-        _read_static_containers(service),
+        _read_static_containers(service, guard),
         stop=ManualStep(
             "Stop all nodes. Run one command at a time.",
             (*commands_if_guarded("unlock --all --reason restore"), *scale_commands(0)),
@@ -82,7 +83,7 @@ def build_restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[Manu
     )
 
 
-def _read_static_containers(service: Service) -> dict[str, Mapping[str, Any]]:
+def _read_static_containers(service: Service, guard: Guard) -> dict[str, Mapping[str, Any]]:
     """Map each node's ECS service to the server container that its next task would run.
 
     The result is empty with managed membership.
@@ -90,8 +91,8 @@ def _read_static_containers(service: Service) -> dict[str, Mapping[str, Any]]:
     if service.wiring.settings.manages_members:
         return {}
     containers = {}
-    for node in service.live.guard_deployments.fleet.read_services():
-        contents = service.wiring.definitions.contents(node.primary.revision)
+    for name, revision in guard.read_primary_revisions().items():
+        contents = service.wiring.definitions.contents(revision)
         by_name = {container["name"]: container for container in contents["containerDefinitions"]}
-        containers[node.name] = by_name.get(service.wiring.definitions.container_name(contents), {})
+        containers[name] = by_name.get(service.wiring.definitions.container_name(contents), {})
     return containers

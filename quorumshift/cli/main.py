@@ -87,13 +87,19 @@ _SHARED_MODULES = {
     "build": ("synth", "package"),
     "history": ("history", "report"),
     "install": ("install", "uninstall"),
-    "overrule": ("unlock", "pause"),
     "status": ("status", "verify"),
     "tooling": ("schema", "complete"),
     "undo": ("stop", "rollback"),
 }
 """Module of :mod:`quorumshift.cli.commands` → the commands that it defines, each with a function
 ``add_NAME``. Every other command has a module of its own name, with a function ``add_to``."""
+_GUARD_COMMANDS = {
+    "pause": ("overrule", "add_pause"),
+    "resume": ("resume", "add_to"),
+    "unlock": ("overrule", "add_unlock"),
+    "wait": ("wait", "add_to"),
+}
+"""Command → the module of the guard's ``cli`` package, and the function that defines it."""
 _EQUIVALENT_COMMANDS = {
     "abort": "stop",
     "apply": "deploy",
@@ -222,6 +228,12 @@ def _import_option_adder(command: str) -> Any:
     for module, commands in _SHARED_MODULES.items():
         if command in commands:
             return getattr(import_module(f"quorumshift.cli.commands.{module}"), f"add_{command}")
+    if command in _GUARD_COMMANDS:
+        from quorumshift import registry
+
+        module, function = _GUARD_COMMANDS[command]
+        is_installed = registry.has_guard()
+        return getattr(registry.guard_module(f"cli.{module}"), function) if is_installed else None
     if command != REHEARSE:
         return import_module(f"quorumshift.cli.commands.{command}").add_to
     from quorumshift.cli.missing_extras import why_no_rehearsals

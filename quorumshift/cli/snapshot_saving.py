@@ -6,11 +6,11 @@ from quorumshift.adopt.backups import explain_missing_backup
 from quorumshift.cli.service import Service, tell
 from quorumshift.config import choices
 from quorumshift.domain.cluster.health import evaluate_health
+from quorumshift.domain.ecs.volumes import keeps_data
 from quorumshift.domain.errors import ObservationFailed, QuorumshiftError
 from quorumshift.domain.snapshots.occasions import FINAL_FOLDER, Occasion
 from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.function_specs import MAX_LAMBDA_TIMEOUT_SECONDS
-from quorumshift.guard.service_requirements import keeps_data
 from quorumshift.report.read.snapshots import fetch_snapshots
 
 

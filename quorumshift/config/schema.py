@@ -129,9 +129,17 @@ def _unquote_key_path(key_path: str) -> str:
 def load_extensions(table: str) -> dict[str, ConfigExtension]:
     """Return the additional keys and rules of each server kind (for the ``raft`` table) or each
     engine (for ``deployment``), by name."""
-    if table == "raft":
-        return {name: choices.kind_rules(name).own_keys for name in choices.SERVERS}
-    return {name: choices.engine_keys(name) for name in choices.ENGINES}
+    return {name: load_extension(table, name) for name in list_extension_names(table)}
+
+
+def list_extension_names(table: str) -> list[str]:
+    """List the server kinds or the engines, without importing them."""
+    return [*(choices.SERVERS if table == "raft" else choices.ENGINES)]
+
+
+def load_extension(table: str, name: str) -> ConfigExtension:
+    """Return the additional keys and rules of one server kind or engine."""
+    return choices.kind_keys(name) if table == "raft" else choices.engine_keys(name)
 
 
 def read_tables(root_class: Any, tables: Mapping[str, Any], source: ConfigSource) -> Any:
@@ -202,16 +210,14 @@ def _read_table(table_class: Any, table: str, values: Any, source: ConfigSource)
     hints = get_key_types(table_class)
     keys = get_key_fields(table_class)
     arguments = {}
-    subtables = {}
-    if table in SELECTORS:
-        subtables = {
-            name: extension.table
-            for name, extension in load_extensions(table).items()
-            if extension.table
-        }
-    known_names = [*keys, *subtables]
+    extension_names = list_extension_names(table) if table in SELECTORS else []
+
+    def has_subtable(name: str) -> bool:
+        return name in extension_names and bool(load_extension(table, name).table)
+
     for name in values:
-        if name not in known_names and not source.may_be_newer:
+        if name not in keys and not source.may_be_newer and not has_subtable(name):
+            known_names = [*keys, *filter(has_subtable, extension_names)]
             source.refuse(
                 f"{table}.{name}",
                 f"is not a known key. Valid keys in [{table}]: {', '.join(known_names)}",
@@ -229,10 +235,10 @@ def _read_table(table_class: Any, table: str, values: Any, source: ConfigSource)
             source.refuse(key_path, f"is missing from [{table}]. It must be {allowed}")
     if selector := SELECTORS.get(table):
         selected_name = arguments.get(selector, keys[selector].default)
-        for name in load_extensions(table):
+        for name in extension_names:
             if name != selected_name and values.get(name):
                 source.refuse(f"{table}.{name}", f'requires {table}.{selector} = "{name}"')
-        if subtable_class := subtables.get(selected_name):
+        if subtable_class := load_extension(table, selected_name).table:
             arguments["options"] = _read_table(
                 subtable_class, f"{table}.{selected_name}", values.get(selected_name, {}), source
             )

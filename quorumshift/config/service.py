@@ -498,8 +498,8 @@ def looks_secret(name: str, value: str) -> bool:
         return True
     if not _SECRET_VARIABLE.search(name) or _HARMLESS_VALUE.match(value):
         return False
-    servers = map(choices.kind_rules, choices.SERVERS)
-    return not any(name in server.own_keys.plain_variables for server in servers)
+    servers = map(choices.kind_keys, choices.SERVERS)
+    return not any(name in server.plain_variables for server in servers)
 
 
 def check(configuration: Configuration, source: ConfigSource) -> None:

@@ -195,8 +195,10 @@ def find_pending_stacks(expected: Expected, facts: Facts) -> PendingStacks:
 
 def list_all_queries() -> list[Query[Any]]:
     """List the queries of all subjects, engines and server kinds."""
-    engine_modules = [module for name in registry.ENGINES for module in _list_engine_modules(name)]
-    server_modules = (registry.server_kind(name).checks() for name in registry.SERVERS)
+    engine_modules = [
+        module for name in registry.list_engines() for module in _list_engine_modules(name)
+    ]
+    server_modules = (registry.server_kind(name).checks() for name in registry.list_servers())
     return _find_instances(Query, (*SUBJECTS, *engine_modules, *server_modules))
 
 

@@ -2,6 +2,8 @@
 
 from dataclasses import dataclass
 
+STREAM = "actions"
+
 
 @dataclass(frozen=True, slots=True)
 class LoggedAction:

@@ -7,6 +7,8 @@ explains each under the same name.
 from dataclasses import dataclass
 from enum import StrEnum
 
+RISK_OF_SKIPPING_BAKE = "a version that takes a few minutes to fail could reach every node first"
+
 
 class ReplacementReason(StrEnum):
     """Why a node should be replaced."""

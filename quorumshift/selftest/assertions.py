@@ -12,8 +12,8 @@ exits on startup.
 from collections.abc import Collection, Iterable, Sequence
 from itertools import groupby
 
+from quorumshift.domain.ecs.services import ECS_LAG_SECONDS
 from quorumshift.domain.text import and_list
-from quorumshift.guard.model.record import ECS_LAG_SECONDS
 from quorumshift.selftest.observation import Observation, Task, Version
 from quorumshift.selftest.result import Grade, SelftestVerdict, StepResult
 

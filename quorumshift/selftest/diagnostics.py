@@ -15,9 +15,8 @@ from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.adapters.aws.streams import Stream
 from quorumshift.config.settings import evidence_group
 from quorumshift.domain.arns import arn_suffix
-from quorumshift.domain.logged_action import LoggedAction
+from quorumshift.domain.logged_action import STREAM, LoggedAction
 from quorumshift.domain.serialization import from_json
-from quorumshift.guard.aws.action_log import STREAM
 from quorumshift.ports.system import Clock
 from quorumshift.selftest.inbox import Inbox
 from quorumshift.selftest.names import RunNames

@@ -8,11 +8,11 @@ from dataclasses import replace
 from types import SimpleNamespace
 from unittest import mock
 
+from guard_tests.crash.world import RollingWorld
 from quorumshift.adapters.aws.newer_fields import RAW
 from quorumshift.cli.main import main
 from quorumshift.names import BLUE_GREEN_DESCRIPTION_SUFFIX, GUARD_DESCRIPTION_SUFFIX, Names
 from tests.adapters.aws.api import make_client_error
-from tests.crash.rolling.world import RollingWorld
 from tests.crash.world import World
 
 PAGE_SIZE = 30

@@ -16,6 +16,7 @@ from pathlib import Path
 import pytest
 
 from awsstage.testing.isolation import NO_ACCOUNT
+from guard_tests.simulations.terminal import terminal
 from quorumshift.cli.action.configuration import read_safeguards
 from quorumshift.cli.action.request import BadInput, asked
 from quorumshift.config import load
@@ -32,7 +33,6 @@ from tasks.wiring import wiring
 from tests.crash.aws import ALARM
 from tests.crash.machines import DEPLOY
 from tests.crash.world import FIRST
-from tests.engines.rolling.terminal import terminal
 from tests.github.push_inputs import compute_push_inputs
 from tests.service_lifecycle.simulation import SimulatedService
 

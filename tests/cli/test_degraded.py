@@ -8,6 +8,8 @@ from unittest.mock import Mock
 
 import pytest
 
+from guard_tests.simulations.scenarios import DEPLOY, hang_task, list_old_followers, list_voters
+from guard_tests.simulations.terminal import terminal
 from quorumshift.cli import preview
 from quorumshift.config import Deployment
 from quorumshift.domain.request.request import Request
@@ -15,8 +17,6 @@ from quorumshift.report.read.live_service import LiveService
 from tasks.wiring import wiring
 from tests.crash.aws import ALARM
 from tests.crash.scripted import BLUE, BLUE_1, BLUE_2, BLUE_3
-from tests.engines.rolling.scenarios import DEPLOY, hang_task, list_old_followers, list_voters
-from tests.engines.rolling.terminal import terminal
 
 
 def build_preview(**options):

@@ -10,13 +10,13 @@ from types import SimpleNamespace
 
 import pytest
 
+from guard_tests.crash.world import KINDS, RollingWorld
+from guard_tests.simulations.override_scenarios import hang_services
+from guard_tests.simulations.terminal import terminal
 from quorumshift.domain.serialization import from_json
 from quorumshift.report.model.execution import ExecutionRecord
 from quorumshift.report.render.github import format_job_summary
 from tests.crash.faults import read
-from tests.crash.rolling.world import KINDS, RollingWorld
-from tests.engines.rolling.override_scenarios import hang_services
-from tests.engines.rolling.terminal import terminal
 from tests.report.recorded import replay_recording
 from tests.report.screens import build_latest_scene
 
@@ -37,7 +37,7 @@ def staging(monkeypatch):
 @pytest.fixture
 def decline(monkeypatch):
     """Answer every prompt with no."""
-    monkeypatch.setattr("tests.engines.rolling.terminal._Stream.isatty", lambda _: True)
+    monkeypatch.setattr("guard_tests.simulations.terminal._Stream.isatty", lambda _: True)
     monkeypatch.setattr("sys.stdin", SimpleNamespace(isatty=lambda: True, readline=lambda: "n\n"))
 
 

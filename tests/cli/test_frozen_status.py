@@ -12,10 +12,10 @@ from unittest import mock
 
 import pytest
 
+from guard_tests.simulations.observe_only import open_observe_only_terminal
+from guard_tests.simulations.terminal import terminal
 from tests.docs import scenarios
 from tests.docs.shell import open_shell
-from tests.engines.rolling.observe_only import open_observe_only_terminal
-from tests.engines.rolling.terminal import terminal
 
 FROZEN = Path(__file__).with_name("frozen_status")
 OTHER_DOCUMENTS = ("cluster", "execution", "last", "nodes", "serving")

@@ -137,7 +137,7 @@ def test_guards_are_printed_even_if_the_search_for_unguarded_clusters_then_fails
 def test_long_guard_and_cluster_names_are_printed_in_full_within_80_columns(capsys, monkeypatch):
     # Only the lengths matter. The first two fields are the guard's and the cluster's names.
     row = GuardRow("g" * 25, "c" * 60, (), "0.10.0", None, 29, 30, "rolling back", "it is so " * 20)
-    monkeypatch.setattr("quorumshift.cli.listing.read_guard_rows", lambda *_: (row,))
+    monkeypatch.setattr("quorumshift_guard.cli.listing.read_guard_rows", lambda *_: (row,))
     monkeypatch.setattr("sys.stdout.isatty", lambda: True)
     monkeypatch.setenv("COLUMNS", "80")
     with mock.patch("quorumshift.adapters.aws.account.Account", return_value=Region(0)):

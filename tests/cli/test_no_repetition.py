@@ -5,11 +5,11 @@ import re
 
 import pytest
 
-from quorumshift.cli import waiting
+from guard_tests.simulations.scenarios import hang_task, install_apply_tool, list_old_followers
+from guard_tests.simulations.terminal import terminal
 from quorumshift.cli.commands import watch
 from quorumshift.cli.errors import ExitCode
-from tests.engines.rolling.scenarios import hang_task, install_apply_tool, list_old_followers
-from tests.engines.rolling.terminal import terminal
+from quorumshift_guard.cli import waiting
 
 pytestmark = pytest.mark.extended
 

@@ -6,15 +6,15 @@ from types import SimpleNamespace
 
 import pytest
 
+from guard_tests.simulations.daily_snapshots import HOUR, open_terminal_with_snapshots
+from guard_tests.simulations.override_scenarios import hang_services
+from guard_tests.simulations.terminal import terminal
 from quorumshift import starter
 from quorumshift.adopt.backups import explain_missing_backup
 from quorumshift.cli import snapshot_saving
 from quorumshift.config import load
 from quorumshift.domain.errors import ObservationFailed
 from tests.adapters.aws.api import make_client_error
-from tests.engines.rolling.daily_snapshots import HOUR, open_terminal_with_snapshots
-from tests.engines.rolling.override_scenarios import hang_services
-from tests.engines.rolling.terminal import terminal
 
 
 @pytest.mark.extended

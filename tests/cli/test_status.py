@@ -12,13 +12,13 @@ from typing import Any
 
 import pytest
 
+from guard_tests.simulations.terminal import terminal
 from quorumshift.adapters.aws.ecr import fetch_image_tags
 from quorumshift.cli.service import Service
 from quorumshift.report.read.blue_green import describe_serving
 from quorumshift_rehearsal.samples import ETCD
 from tasks import wiring as functions
 from tests.adapters.aws.api import Api, make_client_error
-from tests.engines.rolling.terminal import terminal
 from tests.sample import REPOSITORY
 
 pytestmark = pytest.mark.extended

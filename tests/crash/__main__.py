@@ -15,6 +15,14 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 
+from guard_tests.crash.attended import ATTENDED, EVERY_SHAPE
+from guard_tests.crash.world import (
+    DECLARED_ENGINES,
+    KINDS,
+    ROLLING,
+    ROLLING_ENGINES,
+    SHAPES_AND_ANSWERS,
+)
 from quorumshift_rehearsal import CODEDEPLOY, ECS
 from tests.crash.by_ecs import BY_ECS
 from tests.crash.campaign import (
@@ -35,14 +43,6 @@ from tests.crash.campaign import (
 )
 from tests.crash.degraded import DEGRADED_ENGINES
 from tests.crash.faults import Schedule, read, tell
-from tests.crash.rolling.attended import ATTENDED, EVERY_SHAPE
-from tests.crash.rolling.world import (
-    DECLARED_ENGINES,
-    KINDS,
-    ROLLING,
-    ROLLING_ENGINES,
-    SHAPES_AND_ANSWERS,
-)
 
 _ENGINE_GROUPS = {
     ECS: BY_ECS,

@@ -10,12 +10,12 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
+from guard_tests.crash.attended import ATTENDED, AttendedWorld, sick_day
+from guard_tests.crash.world import ROLLING, RollingWorld, own_faults
 from quorumshift_rehearsal import CODEDEPLOY
 from tests.crash.degraded import DEGRADED_ENGINES, DegradedWorld
 from tests.crash.faults import APIS, EVENTS, USERS, Fault, Schedule, crowded, read, shuffled, tell
 from tests.crash.recording import Call, Recording, reads
-from tests.crash.rolling.attended import ATTENDED, AttendedWorld, sick_day
-from tests.crash.rolling.world import ROLLING, RollingWorld, own_faults
 from tests.crash.world import SERVICE, Ran, World
 
 OF_READS = ("refused", "stale", "strange", "denied", "killed")

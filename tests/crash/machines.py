@@ -5,7 +5,6 @@ import json
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import Any
 
 from quorumshift.domain.serialization import to_json
@@ -14,8 +13,8 @@ from tests.crash.virtual_time import Hub, Process
 from tests.sample import SETTINGS
 from tests.workflows.event_costs import START_AND_END_EVENTS
 from tests.workflows.interpreter import Copied, Ended, Listen, run, through_json, waits_for_token
+from workflows import rendered
 
-GOLDEN = Path(__file__).parents[2] / "workflows" / "golden"
 DEPLOY, HANDOVER = "deploy", "handover"
 ARNS = {DEPLOY: SETTINGS.deploy, HANDOVER: SETTINGS.handover}
 
@@ -23,7 +22,7 @@ ARNS = {DEPLOY: SETTINGS.deploy, HANDOVER: SETTINGS.handover}
 @functools.cache
 def definition(machine: str) -> dict[str, Any]:
     """Load a state machine's deployed definition from its golden file."""
-    return dict(json.loads((GOLDEN / f"{machine}.asl.json").read_text(encoding="utf-8")))
+    return rendered.machine(machine)
 
 
 @dataclass

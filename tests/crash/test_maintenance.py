@@ -9,11 +9,11 @@ from dataclasses import replace
 
 import pytest
 
+from guard_tests.crash.world import retirement
 from quorumshift.config import OwnCheck
 from quorumshift_rehearsal import CODEDEPLOY, ECS
 from tests.crash.aws import ALARM, when
 from tests.crash.machines import DEPLOY
-from tests.crash.rolling.world import retirement
 from tests.crash.scripted import ACCESS_DENIED, Scripted
 from tests.crash.world import BEGAN
 from tests.sample import SETTINGS

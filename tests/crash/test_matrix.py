@@ -62,7 +62,7 @@ RecordProperty = Callable[[str, object], None]
 
 
 def assert_no_violations(results: Tally, kind: str, record_property: RecordProperty) -> None:
-    """Also record the run counts, for the summary that ``tests/conftest.py`` prints."""
+    """Also record the run counts, for the summary that ``tests/common_settings.py`` prints."""
     record_property("crash", (kind, dict(results.ends)))
     assert not results.wrong, "\n".join(results.wrong)
 

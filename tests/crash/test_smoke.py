@@ -11,9 +11,9 @@ another tool deploys, and ``unbaked`` disables the bake.
 
 import pytest
 
+from guard_tests.crash.runs import ends
 from tests.crash.campaign import run
 from tests.crash.faults import read
-from tests.crash.rolling.runs import ends
 
 
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])

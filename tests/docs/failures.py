@@ -13,12 +13,12 @@ from unittest import mock
 
 from botocore.exceptions import ClientError
 
+from guard_tests.crash.world import KINDS, ROLLING, RollingWorld
 from quorumshift.config.checks import OwnCheck
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.report.read.record import read_record
 from tests.crash.faults import read
-from tests.crash.rolling.world import KINDS, ROLLING, RollingWorld
 from tests.crash.world import World
 from tests.docs.blocks import ROOT
 from tests.sample import DEFINITION
@@ -40,7 +40,8 @@ class Failure:
     ``faults``: a fault schedule (see tests/crash/faults.py). For example, ``outage:ecs@0.5+3600``
     makes ECS unreachable for 3,600 seconds, starting at second 0.5.
     ``prepare``: makes any other changes to the simulation before it runs.
-    ``engine``: the deployment engine, with any options (see tests/crash/rolling/world.py).
+    ``engine``: the deployment engine, with any options (see
+    packages/guard/guard_tests/crash/world.py).
     """
 
     name: str

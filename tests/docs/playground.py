@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-from tests.crash.rolling.world import RollingWorld
-from tests.engines.rolling import terminal
+from guard_tests.crash.world import RollingWorld
+from guard_tests.simulations import terminal
 from tests.sample import DEFINITION
 
 GUARD, CLUSTER = "node", "main"

@@ -27,9 +27,9 @@ from quorumshift.doctor.preset_limits import _UNCHECKED
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.releases import FORMAT
-from quorumshift.engines.rolling.config import _UNUSED
 from quorumshift.files import MAX_FILE_BYTES, MAX_NESTING_LEVELS
 from quorumshift.function_specs import FunctionSpec, strip_grant_suffix
+from quorumshift_guard.engine.config import _UNUSED
 from tests.docs.blocks import ROOT
 from tests.docs.workflow import render_readme
 from tests.sample import EVERY_SPEC, FUNCTIONS_OF

@@ -20,16 +20,16 @@ from unittest import mock
 from greenlet import getcurrent
 
 from awsstage.testing.isolation import NO_ACCOUNT
+from guard_tests.crash.world import KINDS, RollingWorld
+from guard_tests.simulations.terminal import Terminal, keyboard
 from quorumshift.cli.main import main
 from quorumshift.config import load
 from tests.config.files import PLAIN_HTTP_TOML
 from tests.crash.faults import read
 from tests.crash.recording import Invocation
-from tests.crash.rolling.world import KINDS, RollingWorld
 from tests.crash.stack import SimulatedStack
 from tests.crash.world import World
 from tests.docs.operator_calls import OperatorCalls
-from tests.engines.rolling.terminal import Terminal, keyboard
 from tests.sample import ACCOUNT, SETTINGS
 
 SHARED, PER_NODE, PER_NODE_MANAGED = "rolling:double", "rolling:static", "rolling:each"

@@ -2,9 +2,9 @@
 
 import pytest
 
+from guard_tests.simulations.accounts import RollingAccount
 from quorumshift.config import load
 from tests.docs.guard_example import get_example_block
-from tests.engines.rolling.accounts import RollingAccount
 
 pytestmark = pytest.mark.extended
 

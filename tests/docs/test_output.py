@@ -3,7 +3,8 @@
 ``SITUATIONS`` maps each block to a function that sets up a simulated cluster, runs the block's
 command lines and returns their output. In a block, a line with only ``…`` stands for any lines. The
 fault ``bad:voter@0+120`` crashes a new node 120 seconds after it starts voting.
-tests/crash/rolling/world.py explains the other faults, and shapes such as ``static,hold``.
+packages/guard/guard_tests/crash/world.py explains the other faults, and shapes such as
+``static,hold``.
 
 ``static`` has one service per node. ``hold`` holds a failed deployment, and ``observes`` is
 observe-only mode. With ``bad:crashes``, new tasks crash.
@@ -15,6 +16,11 @@ from pathlib import Path
 
 import pytest
 
+from guard_tests.servers.declared.fake_node import serve_fake_node
+from guard_tests.simulations.accounts import RollingAccount
+from guard_tests.simulations.daily_snapshots import open_terminal_with_snapshots
+from guard_tests.simulations.override_scenarios import hang_services
+from guard_tests.simulations.terminal import Terminal
 from quorumshift.cli.commands.manual import split_sections
 from quorumshift.cli.main import main
 from quorumshift.config import load
@@ -24,11 +30,6 @@ from tests.cli.running import run_in_account
 from tests.docs.blocks import ROOT, is_excerpt, iter_code_blocks, parse_console_block
 from tests.docs.playground import CLUSTER, GUARD, playground, use_playground_names
 from tests.docs.sample_output import BLOCKS
-from tests.engines.rolling.accounts import RollingAccount
-from tests.engines.rolling.daily_snapshots import open_terminal_with_snapshots
-from tests.engines.rolling.override_scenarios import hang_services
-from tests.engines.rolling.terminal import Terminal
-from tests.servers.declared.fake_node import serve_fake_node
 
 pytestmark = pytest.mark.extended
 

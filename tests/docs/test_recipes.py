@@ -22,11 +22,11 @@ from types import SimpleNamespace
 
 import pytest
 
+from guard_tests.crash.ecs import SERVICES
 from quorumshift.cli.main import main
 from tests.crash.aws import ALARM
 from tests.crash.functions import Clock
 from tests.crash.machines import ARNS, HANDOVER
-from tests.crash.rolling.ecs import SERVICES
 from tests.crash.service import LOST
 from tests.docs.blocks import ROOT
 from tests.docs.recipes import RECIPES, extract_recipes, find_recipes
@@ -283,7 +283,7 @@ def test_skipping_a_failed_snapshot_continues_the_deployment(shell, script):
 
 @recipe("quorumshift resume --skip freeze", GUARDED)
 def test_skipping_a_freeze_continues_the_deployment(shell, script, monkeypatch):
-    monkeypatch.setattr("quorumshift.guard.observer.why_frozen", lambda *_: "frozen until Monday")
+    monkeypatch.setattr("quorumshift_guard.observer.why_frozen", lambda *_: "frozen until Monday")
     deploy_with_another_tool(shell)
     shell.wait(120)
     assert voter_images(shell) == [V1] * 3

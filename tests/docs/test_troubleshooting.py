@@ -12,18 +12,19 @@ from pathlib import Path
 
 import pytest
 
+from guard_tests.simulations.terminal import ADDRESS
 from quorumshift.domain import errors
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment import poll
 from quorumshift.domain.messages.execution import Event, EventType
 from quorumshift.domain.messages.failure import HOW_TO_END_A_HOLD
 from quorumshift.domain.serialization import to_json
-from quorumshift.guard.decisions import verdict
 from quorumshift.report.read.execution import ExecutionData
 from quorumshift.report.read.record import read_failure, read_record
 from quorumshift.report.render.github import format_job_summary
 from quorumshift.report.render.record import format_record
 from quorumshift.report.web.page import PageModel, remove_report_advice, render_html
+from quorumshift_guard.decisions import verdict
 from tests.docs.blocks import ROOT
 from tests.docs.failures import (
     FAILURES,
@@ -32,7 +33,6 @@ from tests.docs.failures import (
     get_failed_execution,
     simulate_failure,
 )
-from tests.engines.rolling.terminal import ADDRESS
 
 pytestmark = pytest.mark.extended
 

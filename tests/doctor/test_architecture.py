@@ -5,6 +5,7 @@ from unittest import mock
 
 import pytest
 
+from guard_tests.simulations.accounts import RollingAccount
 from quorumshift.config import load
 from quorumshift.doctor.checks import WARNING, CheckState, QueryResult
 from quorumshift.doctor.images import read_project
@@ -13,7 +14,6 @@ from tests.adapters.aws.api import Api, build_environment
 from tests.doctor.accounts import DEFINITION, EXPECTED, TASK_SET
 from tests.doctor.broken_accounts import override_service
 from tests.doctor.golden_files import build_case, run_check_group
-from tests.engines.rolling.accounts import RollingAccount
 
 ARM, X86 = "ARM_CONTAINER", "LINUX_CONTAINER"
 

@@ -8,9 +8,9 @@ from enum import Enum
 from typing import Any
 
 import quorumshift.domain
-import quorumshift.guard.decisions
-import quorumshift.guard.model
 import quorumshift.usecases
+import quorumshift_guard.decisions
+import quorumshift_guard.model
 import tasks
 from quorumshift.domain.messages.failure import STATUS
 from quorumshift.domain.messages.headlines import Event
@@ -20,8 +20,8 @@ from quorumshift.domain.rules import ReplacementReason, Rule
 def _find_classes() -> Iterator[type]:
     for package in (
         quorumshift.domain,
-        quorumshift.guard.decisions,
-        quorumshift.guard.model,
+        quorumshift_guard.decisions,
+        quorumshift_guard.model,
         quorumshift.usecases,
         tasks,
     ):
@@ -36,8 +36,8 @@ def _find_classes() -> Iterator[type]:
 
 CLASSES = list(_find_classes())
 NEVER_STORED = (
-    *(f"quorumshift.guard.model.{name}" for name in ("actions", "loop_context", "duty_result")),
-    *(f"quorumshift.guard.decisions.{name}" for name in ("endings", "routines", "rules")),
+    *(f"quorumshift_guard.model.{name}" for name in ("actions", "loop_context", "duty_result")),
+    *(f"quorumshift_guard.decisions.{name}" for name in ("endings", "routines", "rules")),
 )
 """Modules whose types last for only one invocation, so no stored document depends on them."""
 STORED = [cls for cls in CLASSES if cls.__module__ not in NEVER_STORED]
@@ -146,5 +146,5 @@ def _find_non_empty_fields(value: Any) -> set[str]:
 
 def test_domain_and_guard_dataclasses_are_frozen() -> None:
     for value in DATACLASSES:
-        if value.__module__.startswith(("quorumshift.domain", "quorumshift.guard")):
+        if value.__module__.startswith(("quorumshift.domain", "quorumshift_guard")):
             assert value.__dataclass_params__.frozen, value.__name__

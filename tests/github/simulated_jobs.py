@@ -16,11 +16,11 @@ from unittest import mock
 
 from botocore.exceptions import ClientError
 
+from guard_tests.crash.scheduler import CRASHES
+from guard_tests.simulations.terminal import record_histories, terminal
 from quorumshift.cli.action import aws_cli
 from quorumshift.cli.action import main as action
 from tests.crash.machines import ARNS, DEPLOY
-from tests.crash.rolling.scheduler import CRASHES
-from tests.engines.rolling.terminal import record_histories, terminal
 from tests.sample import DIGEST
 from tests.service_lifecycle.simulation import SimulatedService
 

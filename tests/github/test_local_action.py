@@ -31,7 +31,7 @@ exit 254
 
 @pytest.fixture
 def copy(tmp_path):
-    starter.write_new_files(local_action.build_files(tmp_path))
+    starter.write_new_files(local_action.build_files(tmp_path, with_guard=True))
     return tmp_path
 
 

@@ -11,11 +11,11 @@ import sys
 
 import pytest
 
-from infra.terraform import write_module
 from quorumshift import starter
 from quorumshift.config import load
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.domain.messages.console import link_to_dashboard
+from quorumshift_guard.infra.terraform import write_module
 from tests.install.guard_stack import list_resource_properties, synthesize_guard_stack
 from tests.synthesized import IN_A_COMPANY, NINE_SERVICE_GUARD, ROLLING, SMALLEST, synthesized
 

@@ -1,6 +1,6 @@
 """Tests the module that ``quorumshift synth --format terraform`` writes.
 
-``tests/clients/test_opentofu.py`` applies the module.
+``packages/guard/guard_tests/deployment_tools/test_opentofu.py`` applies the module.
 """
 
 import json
@@ -8,8 +8,8 @@ import re
 
 import pytest
 
-from infra.terraform import write_module
 from quorumshift.cli.main import main
+from quorumshift_guard.infra.terraform import write_module
 from tests.infra.template import read_stack_templates
 from tests.synthesized import ADOPT, ETCD, ROLLING, synthesized
 

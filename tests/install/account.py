@@ -4,6 +4,7 @@ import json
 import re
 from contextlib import nullcontext
 
+from guard_tests.simulations.accounts import RollingAccount
 from quorumshift.adopt.team_tables import insert_email
 from quorumshift.cli.commands.install.installer import Installer
 from quorumshift.config import load
@@ -14,7 +15,6 @@ from quorumshift.install.assembly import Stack
 from quorumshift.install.stacks import Prepared, Stacks
 from quorumshift.names import CDK_PATH_KEY, GUARD_CONFIG_KEY, GUARD_DESCRIPTION_SUFFIX
 from tests.adapters.aws.api import make_client_error
-from tests.engines.rolling.accounts import RollingAccount
 
 NODES = ("db-1", "db-2", "db-3")
 LAMBDA_FUNCTION = "AWS::Lambda::Function"

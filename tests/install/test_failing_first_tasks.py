@@ -16,7 +16,7 @@ from awsstage.cloudformation import waiting
 from awsstage.ecs import task_sets
 from awsstage.elb.balancer import groups
 from awsstage.testing.service import PORT, engine, until
-from quorumshift.cli.commands.install import blue_green, guard, task_watcher
+from quorumshift.cli.commands.install import blue_green, task_watcher
 from quorumshift.domain.errors import ObservationFailed, Transient
 from quorumshift.install.changes import StackEnding
 from quorumshift.install.first_tasks import (
@@ -26,6 +26,7 @@ from quorumshift.install.first_tasks import (
     read_first_tasks,
 )
 from quorumshift.install.stacks import Existing
+from quorumshift_guard.cli import install as guard
 from tests.adapters.aws.api import make_client_error
 from tests.install.miniature import READY, UNLOCKED, answer_prompt, build_resource, miniature
 

@@ -4,8 +4,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from quorumshift.cli.commands.install import guard, waiting
+from quorumshift.cli.commands.install import waiting
 from quorumshift.install.changes import StackEnding
+from quorumshift_guard.cli import install as guard
 from tests.install.miniature import READY, UNLOCKED
 
 

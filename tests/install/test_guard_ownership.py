@@ -274,9 +274,7 @@ def test_uninstall_refuses_to_strand_a_cluster_whose_members_the_guard_manages(
     account, prod, monkeypatch
 ):
     monkeypatch.setattr("quorumshift.install.stacks.Stacks.resources", lambda *_: [])
-    monkeypatch.setattr(
-        "quorumshift.cli.commands.install.guard.why_uninstall_must_wait", lambda _: ""
-    )
+    monkeypatch.setattr("quorumshift_guard.cli.install.why_uninstall_must_wait", lambda _: "")
     account.draft(prod, key=("[cluster]\n", '[cluster]\nmembership = "managed"\n'))
     account.guard(prod)
     code, out, _ = run_in_account(account, prod, "uninstall", "--yes")

@@ -1,8 +1,8 @@
 """Tests the rows of ``quorumshift list``, and how it finds unguarded clusters.
 
-Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
-membership), ``double`` (one service at 100/200), ``outside`` (another tool deploys) and ``older``
-(``roll_back_others`` is unset, so a failed deployment is held). Faults include
+Setups (see ``packages/guard/guard_tests/crash/world.py``): ``static`` (one service per node at
+0/100, static membership), ``double`` (one service at 100/200), ``outside`` (another tool deploys)
+and ``older`` (``roll_back_others`` is unset, so a failed deployment is held). Faults include
 ``Fault("alarm", 0, N)`` (an alarm fires for N seconds). ``Fault(HANG, 0, which=2)`` hangs two
 voters. The first argument of ``run`` and ``json`` is the expected exit code.
 
@@ -17,17 +17,17 @@ from unittest import mock
 import pytest
 from greenlet import getcurrent
 
+from guard_tests.crash.world import HANG
+from guard_tests.simulations.accounts import RollingAccount
+from guard_tests.simulations.terminal import terminal
 from quorumshift.adapters.aws.installed_services import InstalledService
 from quorumshift.adopt.unguarded import find_unguarded
-from quorumshift.cli.listing import read_guard_rows
 from quorumshift.domain.overview import Unguarded
 from quorumshift.domain.releases import VERSION
+from quorumshift_guard.cli.listing import read_guard_rows
 from tests.adapters.aws.api import Api, make_client_error
 from tests.crash.faults import Fault
 from tests.crash.recording import Invocation
-from tests.crash.rolling.world import HANG
-from tests.engines.rolling.accounts import RollingAccount
-from tests.engines.rolling.terminal import terminal
 
 pytestmark = pytest.mark.extended
 
@@ -42,7 +42,7 @@ def read_rows(cli, *other_guards):
         world.functions.running[id(getcurrent())] = Invocation("command", world.hub.now)
         return read_guard_rows(guards, lambda name, *_: world.calls.client(name))
 
-    with mock.patch("quorumshift.cli.listing.ThreadPoolExecutor") as executor_class:
+    with mock.patch("quorumshift_guard.cli.listing.ThreadPoolExecutor") as executor_class:
         executor_class.return_value = contextlib.nullcontext(pool)
         process = world.hub.spawn(read)
         cli.until(lambda: process.over)

@@ -9,7 +9,6 @@ import pytest
 import tomli_w
 
 from awsstage.testing.service import engine, until
-from quorumshift.cli.commands.install import guard
 from quorumshift.config import load
 from quorumshift.config.reading import as_stored
 from quorumshift.install.assembly import BUCKET
@@ -18,6 +17,7 @@ from quorumshift.names import (
     GUARD_CONFIG_KEY,
     GUARD_DESCRIPTION_SUFFIX,
 )
+from quorumshift_guard.cli import install as guard
 from tests.install.miniature import build_ssm_parameter, miniature
 from tests.synthesized import NON_ASCII, SMALLEST, synthesized
 

@@ -106,29 +106,29 @@ class Row(NamedTuple):
 
 
 def _rehearsals_of(server: str) -> str:
-    return rf"^tests/rehearsal/.*{server}"
+    return rf"tests/rehearsal/.*{server}"
 
 
 UNIT = (
     # The longest jobs come first, so that the cores finish at about the same time.
-    Row("unit", r"^tests/engines/rolling/", BACKGROUND, together),
-    Row("unit", r"^tests/crash/rolling/", BACKGROUND, together),
+    Row("unit", r"guard_tests/simulations/", BACKGROUND, together),
+    Row("unit", r"guard_tests/crash/", BACKGROUND, together),
     Row("unit", r"^tests/(engines|probe|usecases|workflows)/", BACKGROUND, together),
     Row("unit", r"^tests/crash/", BACKGROUND, together),
     Row("unit", r"^tests/service_lifecycle/", BACKGROUND, together),
-    Row("unit", r"^tests/(domain|guard)/", BACKGROUND, together),
-    Row("unit", r"^tests/(servers|launcher)/", 0.4, together),
+    Row("unit", r"^tests/domain/|guard_tests/(decisions|model|test_)", BACKGROUND, together),
+    Row("unit", r"tests/(servers|launcher)/", 0.4, together),
     Row("unit", r"^tests/(cli|doctor)/", 0.8, together),
     Row("unit", r"", 0.8, together),
 )
 OTHERS = (
     Row("crash", r"^tests/crash/test_matrix.py::test_(no_single|random)", BACKGROUND, by_function),
     Row("crash", r"^tests/crash/test_", BACKGROUND),
-    Row("simulation", r"^tests/crash/", BACKGROUND),
-    Row("simulation", r"^tests/engines/rolling/test_observing", BACKGROUND, together),
-    Row("simulation", r"^tests/engines/rolling/test_(bad_days|commands)", BACKGROUND, together),
-    Row("simulation", r"^tests/engines/rolling/test_(estimate|every_node|waiting)", BACKGROUND),
-    Row("models", r"^tests/domain/", BACKGROUND),
+    Row("simulation", r"tests/crash/", BACKGROUND),
+    Row("simulation", r"guard_tests/simulations/test_observing", BACKGROUND, together),
+    Row("simulation", r"guard_tests/simulations/test_(bad_days|commands)", BACKGROUND, together),
+    Row("simulation", r"guard_tests/simulations/test_(estimate|every_node|waiting)", BACKGROUND),
+    Row("models", r"^tests/domain/|guard_tests/model_checks/", BACKGROUND),
     Row(
         "models", r"^tests/(config/|probe/|usecases/|workflows/|report/test_)", BACKGROUND, together
     ),
@@ -141,22 +141,27 @@ OTHERS = (
     Row("etcd-clients", r"^tests/etcd_clients/|::test_a_snapshot_from_a_newer_etcd_is_ref", 0.65),
     Row("build", r"^tests/images/test_(commit_to_deployment|three_commands)", 1, by_test),
     Row("build", r"^tests/images/", 1),
-    Row("opentofu", r"^tests/clients/test_(opentofu|bad_versions|chain|pipelines)", 0.65, by_test),
+    Row(
+        "opentofu",
+        r"guard_tests/deployment_tools/test_(opentofu|bad_versions|chain|pipelines)",
+        0.65,
+        by_test,
+    ),
     Row("nomad", _rehearsals_of("nomad"), 0.65, by_test),
-    Row("nomad", r"^tests/servers/autopilot/.*nomad", 0.5),
+    Row("nomad", r"guard_tests/servers/autopilot/.*nomad", 0.5),
     Row("consul", _rehearsals_of("consul"), 0.65, by_test),
-    Row("consul", r"^tests/servers/autopilot/", 0.5),
+    Row("consul", r"guard_tests/servers/autopilot/", 0.5),
     Row("vault", _rehearsals_of("vault"), 0.65, by_test),
-    Row("vault", r"^tests/servers/vault/", 0.5),
+    Row("vault", r"guard_tests/servers/vault/", 0.5),
     Row("nats", _rehearsals_of("nats"), 0.65, by_test),
-    Row("nats", r"^tests/servers/nats/", 0.5),
+    Row("nats", r"guard_tests/servers/nats/", 0.5),
     Row("zookeeper", _rehearsals_of("zookeeper"), 0.65, by_test),
-    Row("zookeeper", r"^tests/servers/zookeeper/", 0.65),
+    Row("zookeeper", r"guard_tests/servers/zookeeper/", 0.65),
     Row("rabbitmq", _rehearsals_of("rabbitmq"), 1, by_test),
     Row("opensearch", _rehearsals_of("opensearch"), 2, by_test),
-    Row("elasticsearch", r"^tests/servers/declared/test_real_elasticsearch", 2),
+    Row("elasticsearch", r"guard_tests/servers/declared/test_real_elasticsearch", 2),
     Row("kafka", _rehearsals_of("kafka"), 2, by_test),
-    Row("kafka", r"^tests/servers/kafka/test_real", 2),
+    Row("kafka", r"guard_tests/servers/kafka/test_real", 2),
     Row("patroni", _rehearsals_of("patroni"), 1, by_test),
     Row("valkey", _rehearsals_of("(valkey|redis)"), 1, by_test),
     Row("mongodb", _rehearsals_of("mongodb"), 2, by_test),
@@ -173,7 +178,7 @@ OTHERS = (
     Row("rolling", r"/commands/test_rolling_commands|^tests/docs/test_tutorial", 0.65),
     Row("rolling", r"^tests/docs/test_guard_transcript", 0.65),
     Row("blue-green", r"^tests/terminal/.*blue_green", 0.65),
-    Row("rolling", r"^tests/rehearsal/rolling/test_observing", 0.65),
+    Row("rolling", r"guard_tests/rehearsal/rolling/test_observing", 0.65),
     Row("rolling", r"^tests/terminal/", 0.65),
     Row("older-releases", r"::test_upgrade_from_an_older|secure_default.*\[older-", 0.65, by_test),
     Row("rolling", r"^tests/service_lifecycle/test_install_without_cluster", 0.65),
@@ -195,7 +200,7 @@ OTHERS = (
     Row("blue-green", r"^tests/releases/test_upgrade\.py", 0.65, by_test),
     Row(
         "blue-green",
-        r"^tests/rehearsal/.*test_(adopting|baseline|bootstrap|by_ecs|every_verb|moving_to_ecs"
+        r"tests/rehearsal/.*test_(adopting|baseline|bootstrap|by_ecs|every_verb|moving_to_ecs"
         r"|incident|documented_service|own_checks|own_program|programs|pysyncobj|rehearsal"
         r"|security)\.py",
         0.65,
@@ -204,7 +209,7 @@ OTHERS = (
     Row("etcd", r"^tests/rehearsal/.*test_(load|members_api|observer|peer_relay)\.py", 0.5),
     Row("etcd", r"^tests/rehearsal/test_plain_container", 0.5),
     Row("packages", r"^tests/wheels/", 1, together),
-    Row("packages", r"^tests/(infra|cli|parts|report/web)/|/test_(starters|synthesis|toy)\.py", 1),
+    Row("packages", r"tests/(infra|cli|parts|report/web)/|/test_(starters|synthesis|toy)\.py", 1),
     Row("aws", r"^packages/awsstage/awsstage_tests/test_[a-l]", 0.5, together),
     Row("aws", r"^packages/awsstage/", 0.5, together),
     Row("aws", r"^tests/install/test_[a-e]", 0.5, together),

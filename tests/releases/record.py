@@ -26,6 +26,7 @@ from unittest import mock
 import yaml
 
 import quorumshift.config
+from guard_tests.crash.world import KINDS, RollingWorld
 from quorumshift import starter
 from quorumshift.cli.documents import DOCUMENTS
 from quorumshift.cli.errors import ExitCode
@@ -38,7 +39,6 @@ from quorumshift.domain.request.request import KEYS
 from quorumshift_rehearsal.faults.table import FAULTS
 from tests.crash import functions, machines
 from tests.crash.faults import read
-from tests.crash.rolling.world import KINDS, RollingWorld
 from tests.crash.scripted import IMAGE
 from tests.crash.tables import Tables
 from tests.crash.world import World

@@ -12,7 +12,6 @@ from pathlib import Path
 from quorumshift.adapters.access import NodeCredentials
 from quorumshift.cli.documents import DOCUMENTS
 from quorumshift.cli.json_schema import build_schema
-from quorumshift.cli.waiting import Baseline
 from quorumshift.config.checks import OwnCheck
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
@@ -28,19 +27,20 @@ from quorumshift.domain.recovery.launchers import Launcher
 from quorumshift.domain.request.request import Request
 from quorumshift.domain.serialization import key_of, stored_fields
 from quorumshift.domain.snapshots.occasions import CompletedRestore, RestoreChoice
-from quorumshift.guard.aws.store import _JOURNALS
-from quorumshift.guard.model.alerts import LoggedAlerts
-from quorumshift.guard.model.journals import Journal
-from quorumshift.guard.model.poll_state import PollState, RepairLoopState
-from quorumshift.guard.model.state import GuardState
 from quorumshift.ports.deployments import StartedDeployment
 from quorumshift.report.read.execution import ExecutionData
-from quorumshift.report.read.execution_guard import GuardPoll
 from quorumshift.servers.http.hold import Note
 from quorumshift.updates.model import HealthCheck
 from quorumshift.usecases.deployment.make_room import Preemption
 from quorumshift.usecases.deployment.poll_deployment import RollbackStatus
 from quorumshift.usecases.repairs.periodic import PeriodicResult
+from quorumshift_guard.aws.store import _JOURNALS
+from quorumshift_guard.cli.waiting import Baseline
+from quorumshift_guard.model.alerts import LoggedAlerts
+from quorumshift_guard.model.journals import Journal
+from quorumshift_guard.model.poll_state import PollState, RepairLoopState
+from quorumshift_guard.model.state import GuardState
+from quorumshift_guard.report.execution import GuardPoll
 from quorumshift_rehearsal.result import Result
 
 COMMITTED_LIST = Path(__file__).with_suffix(".txt")

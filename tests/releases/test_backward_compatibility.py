@@ -19,6 +19,7 @@ from types import SimpleNamespace
 import pytest
 from botocore.exceptions import ClientError
 
+from guard_tests.decisions.change.sample_states import flatten_json
 from quorumshift.adapters.aws.functions import ObserveFunction
 from quorumshift.config import load
 from quorumshift.domain.cluster.health import list_limited_nodes
@@ -30,14 +31,13 @@ from quorumshift.domain.handover.lock_record import LockRecord, parse_lock_recor
 from quorumshift.domain.releases import OLDEST_SUPPORTED, UNREPORTED, VERSION, StackRelease
 from quorumshift.domain.request.request import KEYS
 from quorumshift.domain.serialization import from_partial_json, stored_fields, to_json
-from quorumshift.guard.aws.store import Store
-from quorumshift.guard.model.journals import Journal
 from quorumshift.names import Names
 from quorumshift.ports.system import Item
+from quorumshift_guard.aws.store import Store
+from quorumshift_guard.model.journals import Journal
 from tests.crash import functions, machines
 from tests.crash.faults import read
 from tests.crash.world import FIRST, World
-from tests.guard.decisions.change.sample_states import flatten_json
 from tests.releases import record
 from tests.releases.record import ROOT
 from tests.releases.recordings import (
@@ -148,7 +148,7 @@ def read_stored_item(key, value):
 def test_dynamodb_items_from_earlier_releases_are_read_without_losing_fields(release):
     for key, value in load_recorded_data(release)["table"]:
         if key == "setups":
-            continue  # a copy of a part of the state: see tests/engines/rolling/test_store.py
+            continue  # a copy of a part of the state: see the guard's test_store.py
         if key == "state":
             value.pop("migration", None)  # no longer used
         parsed = read_stored_item(key, value)

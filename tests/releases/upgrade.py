@@ -19,6 +19,7 @@ import pytest
 from awsstage.cloudformation.provision import provision
 from awsstage.core.world import REGION
 from awsstage.ecr.images import push_program
+from guard_tests.rehearsal.servers.stock import LONGEST_SECONDS
 from quorumshift.cli.errors import ExitCode
 from quorumshift.domain.releases import VERSION, is_too_old
 from quorumshift_rehearsal import run
@@ -30,7 +31,6 @@ from quorumshift_rehearsal.samples import ETCD
 from quorumshift_rehearsal.service.node import LAST_SECONDS_VARIABLE
 from quorumshift_rehearsal.waiting import wait_for
 from tests.rehearsal.quick_config import write_quick_config
-from tests.rehearsal.servers.stock import LONGEST_SECONDS
 
 SPEED = 6.0
 """The stack update runs in real time, and must end within the 15 simulated minutes for which the

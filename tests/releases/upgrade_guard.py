@@ -13,6 +13,7 @@ import pytest
 
 from awsstage.cloudformation.provision import ProvisionFailed, provision
 from awsstage.core.quick import import_moto
+from guard_tests.rehearsal.servers.stock import LONGEST_SECONDS
 from quorumshift.domain.releases import is_too_old
 from quorumshift_rehearsal import ROLLING, run
 from quorumshift_rehearsal.instances import read_instances
@@ -22,7 +23,6 @@ from quorumshift_rehearsal.result import Outcome
 from quorumshift_rehearsal.rolling.deploying import ExternalDeployment
 from quorumshift_rehearsal.rolling.shapes import SERVICE_PER_NODE
 from quorumshift_rehearsal.waiting import wait_for
-from tests.rehearsal.servers.stock import LONGEST_SECONDS
 from tests.releases.upgrade import Upgrade, read_release_version
 
 SPEED = 30.0

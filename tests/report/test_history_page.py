@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from guard_tests.simulations.daily_snapshots import open_terminal_with_snapshots
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.snapshots.occasions import CompletedRestore
 from quorumshift.domain.snapshots.retention import SavedSnapshot
@@ -11,7 +12,6 @@ from quorumshift.report.model.execution import Revision
 from quorumshift.report.render.history import describe_previous_rollback
 from quorumshift.report.render.history import format_history_page as history
 from tests.adapters.aws.api import make_client_error
-from tests.engines.rolling.daily_snapshots import open_terminal_with_snapshots
 from tests.report.sample_status import RECORD
 
 REVISION = Revision("", "arn:aws:ecs:r:1:task-definition/app:4", "app@sha256:2", registered=True)

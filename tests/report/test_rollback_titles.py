@@ -2,7 +2,7 @@
 
 In the simulated deployments, ``bad:voter@0+60`` crashes a new node after 60 seconds as a voter, and
 ``decayed`` breaks any task of the old version that starts. With ``outside``, another tool deploys,
-and ``tagged`` and ``forced`` reuse one image tag. See tests/crash/rolling/world.py.
+and ``tagged`` and ``forced`` reuse one image tag. See packages/guard/guard_tests/crash/world.py.
 """
 
 import re
@@ -14,11 +14,11 @@ from quorumshift.domain.deployment.poll import REPLACED
 from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.domain.messages.rollback import without_repeated_digest
 from quorumshift.domain.serialization import from_json, to_json
-from quorumshift.guard.model.record import DeploymentRecord
-from quorumshift.guard.model.versions import Image, Version
 from quorumshift.report.model.execution import ExecutionRecord
 from quorumshift.report.read.record import read_record
 from quorumshift.report.render.record import format_full_title, format_record
+from quorumshift_guard.model.record import DeploymentRecord
+from quorumshift_guard.model.versions import Image, Version
 from tests.docs.playground import playground
 from tests.report.execution_data import build_rollout
 from tests.report.recorded import replay_recording

@@ -12,7 +12,7 @@ from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus,
 from quorumshift.domain.maintenance.plan import DuePlan
 from quorumshift.domain.reconciler.gaps import ProtectionGap
 from quorumshift.domain.rules import Rule
-from quorumshift.guard.command_ports import Hold
+from quorumshift.ports.guard import Hold
 from quorumshift.report.model.status import ActiveDeployment, Advice, GuardStatus, Verification
 from quorumshift.report.read.advice import choose_advice
 from quorumshift.report.read.nodes import build_node_rows

@@ -3,10 +3,10 @@ starter's stacks."""
 
 import pytest
 
+from guard_tests.simulations.accounts import RollingAccount
 from quorumshift import starter
 from quorumshift.config import load
 from quorumshift_rehearsal.synthesis import get_assemblies
-from tests.engines.rolling.accounts import RollingAccount
 from tests.infra.service.resources import index_ingress_sources
 from tests.infra.template import Template, merge_stacks
 

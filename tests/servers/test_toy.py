@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from awsstage.core.block import take_block
+from guard_tests.simulations.configuration_files import ONE_SERVICE
 from quorumshift import registry
 from quorumshift.config import load
 from quorumshift.config.settings import RESOURCE_FIELDS, Settings
@@ -21,7 +22,6 @@ from quorumshift.ports.tasks import Roster
 from quorumshift.report.read.handover_simulation import preview_handover
 from quorumshift.wiring import Wiring
 from tests.doctor.accounts import build_expected, fit
-from tests.engines.rolling.configuration_files import ONE_SERVICE
 from tests.sample import SETTINGS
 from tests.servers.etcd.fake_servers import PORT, build_http_response, run_fake_server
 

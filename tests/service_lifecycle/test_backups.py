@@ -114,8 +114,8 @@ class Service:
 
     def _open_backup_record(self):
         from quorumshift.config.settings import Settings
-        from quorumshift.guard.model.journals import Journal
         from quorumshift.wiring import Wiring
+        from quorumshift_guard.model.journals import Journal
 
         configuration = self.account.configuration
         unused = ("deploy", "handover", "topic", "repository", "listener", "test_url")

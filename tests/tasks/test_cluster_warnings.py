@@ -2,9 +2,9 @@
 
 import pytest
 
+from guard_tests.simulations.terminal import terminal
 from quorumshift.domain.cluster.warnings import DatabaseUsage, warn_of_low_space
 from tests.crash.calls import FaultyRaft
-from tests.engines.rolling.terminal import terminal
 
 GIB = 1 << 30
 

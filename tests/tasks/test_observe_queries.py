@@ -3,10 +3,10 @@ them."""
 
 import pytest
 
+from guard_tests.simulations.terminal import terminal
 from quorumshift.wiring import Wiring
 from tasks.wiring import wiring
 from tests.crash.scripted import BLUE
-from tests.engines.rolling.terminal import terminal
 
 
 def test_variables_returns_the_settings(world):
@@ -44,7 +44,9 @@ def test_try_health_check_sends_the_check_to_every_task(world, probe, monkeypatc
 
 @pytest.mark.extended
 def test_a_guard_adds_its_stored_rollback_target_to_the_revisions_in_use(tmp_path, monkeypatch):
-    monkeypatch.setattr("tasks.rolling.observe.find_previous_revision", lambda *_: "sample:1")
+    monkeypatch.setattr(
+        "quorumshift_guard.tasks.observe.find_previous_revision", lambda *_: "sample:1"
+    )
     with terminal("double", tmp_path) as cli:
         event = {"revisionsInUse": {}}
         call = cli.world.hub.spawn(lambda: cli.world.functions.call("Observe", event))

@@ -4,10 +4,10 @@ import json
 
 import pytest
 
+from guard_tests.simulations.command_scenarios import DEPLOY
+from guard_tests.simulations.terminal import terminal
 from tests.crash.scripted import IMAGE
 from tests.crash.source import SOURCE
-from tests.engines.rolling.command_scenarios import DEPLOY
-from tests.engines.rolling.terminal import terminal
 from tests.workflows.overlapping_releases import FIX_IMAGE, OverlappingReleases
 
 pytestmark = pytest.mark.extended

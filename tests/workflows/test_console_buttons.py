@@ -4,8 +4,8 @@ import json
 
 import pytest
 
+from guard_tests.simulations.terminal import terminal
 from tests.crash.machines import DEPLOY
-from tests.engines.rolling.terminal import terminal
 from tests.github.simulated_jobs import GUARD, open_pipeline
 
 pytestmark = pytest.mark.extended

@@ -282,7 +282,7 @@ def test_a_handover_concludes_after_any_error_and_ends_within_codedeploys_one_ho
 def test_the_guard_has_a_state_named_after_each_phase_except_three() -> None:
     """This makes the phase visible in the Step Functions console. ``WhichPhase`` chooses the
     snapshot, or one of several states that all run ``PollDeployment``."""
-    from workflows.__main__ import VARIANTS
+    from quorumshift_guard.workflows.rolling import MACHINES as VARIANTS
 
     assert {name: machine(name) for name in VARIANTS} == {
         name: make() for name, make in VARIANTS.items()

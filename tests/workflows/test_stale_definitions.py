@@ -16,7 +16,8 @@ from workflows.rendered import GOLDEN
 from workflows.sources import find_sources
 
 ETCD = ROOT / "examples" / "etcd" / "quorumshift.toml"
-APP = ("quorumshift", "infra/", "tasks/", "workflows/")
+GUARD_WORKFLOWS = "packages/guard/quorumshift_guard/workflows/"
+APP = ("quorumshift", GUARD_WORKFLOWS.removesuffix("workflows/"), "infra/", "tasks/", "workflows/")
 OWN_APP = """
 import sys
 from quorumshift.cdk import Deployments
@@ -27,11 +28,12 @@ Deployments(App(), "Orders", sys.argv[1])
 
 @pytest.fixture
 def checkout(tmp_path):
-    return unpack_source(tmp_path, "workflows/", "quorumshift/states.py")
+    return unpack_source(tmp_path, "workflows/", GUARD_WORKFLOWS, "quorumshift/states.py")
 
 
 def check(checkout):
-    refuse_stale_workflows(checkout / "workflows" / "golden")
+    for folder in ("workflows", GUARD_WORKFLOWS):
+        refuse_stale_workflows(checkout / folder / "golden", checkout)
 
 
 def append(file, text="\nTIMEOUT_SECONDS = 1234567\n"):
@@ -39,7 +41,7 @@ def append(file, text="\nTIMEOUT_SECONDS = 1234567\n"):
 
 
 def test_the_committed_checksums_are_current():
-    refuse_stale_workflows(GOLDEN)
+    refuse_stale_workflows(GOLDEN, ROOT)
 
 
 @pytest.mark.parametrize(
@@ -47,9 +49,9 @@ def test_the_committed_checksums_are_current():
     [
         "workflows/deploy.py",
         "workflows/handover.py",
-        "workflows/rolling.py",
+        "packages/guard/quorumshift_guard/workflows/rolling.py",
         "workflows/sdk.py",
-        "workflows/golden/guard.asl.json",
+        "packages/guard/quorumshift_guard/workflows/golden/guard.asl.json",
         "quorumshift/states.py",
     ],
 )
@@ -109,11 +111,11 @@ def test_synth_refuses_an_edited_workflow(tmp_path):
 def test_install_refuses_an_edited_workflow(tmp_path, monkeypatch, capfd):
     account, config = GuardedAccount(), tmp_path / "guard.toml"
     account.draft(config)
-    append(unpack_source(tmp_path, *APP) / "workflows" / "rolling.py")
+    append(unpack_source(tmp_path, *APP) / GUARD_WORKFLOWS / "rolling.py")
     monkeypatch.setattr("quorumshift.bundle.root", lambda: tmp_path)
     exit_code, _, _ = run_in_account(account, config, "install", "--yes")
     assert exit_code == 2
-    assert "workflows/rolling.py changed" in capfd.readouterr().err
+    assert "packages/guard/quorumshift_guard/workflows/rolling.py changed" in capfd.readouterr().err
 
 
 @pytest.mark.slow

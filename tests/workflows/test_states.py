@@ -16,12 +16,12 @@ TABLE = Path("quorumshift/states.py")
 GRANTS = {
     Path("quorumshift/function_specs.py"),
     Path("infra/engines/ecs.py"),
-    Path("quorumshift/engines/rolling/functions.py"),
+    Path("packages/guard/quorumshift_guard/engine/functions.py"),
 }
 WORKFLOWS = {
     Path("workflows/deploy.py"),
     Path("workflows/handover.py"),
-    Path("workflows/rolling.py"),
+    Path("packages/guard/quorumshift_guard/workflows/rolling.py"),
 }
 SOURCES = ("quorumshift", "tasks", "infra", "workflows", "packages/rehearsal", "benchmarks")
 OTHER_MEANINGS = {

@@ -23,8 +23,9 @@ from typing import Any
 
 from awsstage.core.limits import communicate
 from awsstage.core.processes import Spawner, die_with_parent
-from quorumshift import bundle
+from quorumshift import bundle, registry
 from quorumshift.config import load
+from quorumshift.config.choices import GUARD
 from quorumshift.config.inheritance import read_config_file
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.install.rendered_workflows import refuse_stale_workflows
@@ -69,7 +70,10 @@ def get_assemblies(
     """
     for config_path, overrides in inputs:
         load(config_path, overrides)
-    refuse_stale_workflows(ROOT / "workflows" / "golden")  # a cached assembly would hide an edit
+    # A cached assembly would hide an edit.
+    refuse_stale_workflows(ROOT / "workflows" / "golden", ROOT)
+    if registry.has_guard():
+        refuse_stale_workflows(registry.guard_module("workflows").GOLDEN, ROOT)
     cache = cache_folder() / "assemblies"
     cache.mkdir(parents=True, exist_ok=True)
     while True:
@@ -134,7 +138,13 @@ def _list_source_files() -> dict[str, Path]:
         for pattern in _CDK_APP_PATTERNS
         for file in ROOT.glob(pattern)
     }
-    bundled = bundle.list_lambda_sources(ROOT)
+    guard = bundle.find_module_path(GUARD)
+    app |= {
+        file.relative_to(guard.parent).as_posix(): file
+        for pattern in _CDK_APP_PATTERNS
+        for file in guard.glob(pattern)
+    }
+    bundled = bundle.list_lambda_sources(ROOT, with_guard=True)
     folder = bundled["quorumshift/config/settings.py"].parent
     readers = ("inheritance.py", "reading.py")
     return app | bundled | {f"quorumshift/config/{name}": folder / name for name in readers}

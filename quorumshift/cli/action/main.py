@@ -10,11 +10,12 @@ import signal
 import sys
 from types import FrameType
 
+from quorumshift import registry
 from quorumshift.cli.action.deploy import deploy
 from quorumshift.cli.action.event import apply_event
 from quorumshift.cli.action.request import BadInput, asked
-from quorumshift.cli.action.wait import wait
 from quorumshift.cli.errors import ExitCode, install_traceback_escaping
+from quorumshift.config.choices import GuardNotIncluded
 from quorumshift.domain.messages.commands import address_quoted_commands
 from quorumshift.domain.text import escape_job_log_line
 from quorumshift.report.render.github import JobLog
@@ -29,9 +30,9 @@ def main() -> int:
     try:
         inputs = asked(apply_event(os.environ))  # parses and validates the action's inputs
         log = JobLog(sys.stdout, lambda text: address_quoted_commands(text, inputs.machine))
-        step = wait if inputs.wait else deploy
-        return step(inputs, os.environ, log)
-    except BadInput as error:
+        step = registry.guard_module("cli.action").wait if inputs.wait else deploy
+        return int(step(inputs, os.environ, log))
+    except (BadInput, GuardNotIncluded) as error:
         log.error("quorumshift", str(error))
         return ExitCode.USAGE
 

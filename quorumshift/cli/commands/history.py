@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from quorumshift.adapters.terminal import is_operators_terminal
 from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import Service, add_execution, add_options, put, with_service
+from quorumshift.domain.errors import InvalidRequest
 from quorumshift.report.wrapping import get_page_width
 
 if TYPE_CHECKING:
@@ -56,9 +57,12 @@ def _history(service: Service, options: argparse.Namespace) -> int:
 
     columns = get_page_width() if sys.stdout.isatty() else 0
     if options.actions:
-        from quorumshift.report.read.fleet import list_actions
-
-        actions = list_actions(service.live, options.limit or 100)
+        if not (guard := service.wiring.node_by_node):
+            raise InvalidRequest(
+                '--actions requires the "rolling" engine. To see the steps of a blue/green '
+                "deployment, run `quorumshift report`"
+            )
+        actions = guard.list_actions(options.limit or 100)
         put(options.output, actions, lambda: format_actions_page(actions, columns))
         return ExitCode.OK
     limit = options.limit or 10

@@ -8,6 +8,7 @@ import threading
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
+from quorumshift import registry
 from quorumshift.cli.errors import ExitCode, report_exit, run_reporting_errors
 from quorumshift.cli.output import print_result
 from quorumshift.cli.service import add_account, add_output, put, tell
@@ -47,7 +48,7 @@ def _run_list(options: argparse.Namespace) -> int:
     from quorumshift.adapters.aws.account import Account, readable_errors
     from quorumshift.adapters.aws.installed_services import add_variables, list_deployment_stacks
     from quorumshift.adopt.unguarded import find_unguarded
-    from quorumshift.cli.listing import read_guard_rows, read_pipeline_rows
+    from quorumshift.cli.listing import read_pipeline_rows
     from quorumshift.domain.overview import Listed
     from quorumshift.names import Names
 
@@ -64,7 +65,7 @@ def _run_list(options: argparse.Namespace) -> int:
     with readable_errors(names):
         guards, pipelines = list_deployment_stacks(client("cloudformation"))
         guards = add_variables(guards, client("lambda"))
-        rows = read_guard_rows(guards, client)
+        rows = registry.guard_module("cli.listing").read_guard_rows(guards, client)
         pipeline_rows, has_failed_pipeline = read_pipeline_rows(pipelines, client)
     if options.output == "text":
         tables = (_format_pipelines(pipeline_rows), _format_guards(account.region, rows))

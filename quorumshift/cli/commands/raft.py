@@ -233,7 +233,9 @@ def _check_cluster(options: argparse.Namespace) -> int:
 
 def _list_checkable_kinds() -> dict[str, ServerKind]:
     """Return the server kinds that can be checked, the default first."""
-    kinds = {name: registry.server_kind(name) for name in (registry.OWN_RAFT, *registry.SERVERS)}
+    kinds = {
+        name: registry.server_kind(name) for name in (registry.OWN_RAFT, *registry.list_servers())
+    }
     return {name: kind for name, kind in kinds.items() if kind.has_raft_check}
 
 

@@ -30,7 +30,7 @@ from quorumshift.report.read.modes import choose_forecaster
 
 if TYPE_CHECKING:
     from quorumshift.domain.messages.execution import Execution
-    from quorumshift.guard.command_ports import RollingServices
+    from quorumshift.ports.guard import Guard
     from quorumshift.usecases.deployment.deployment_stopper import StopResult
 
 _EXECUTION_START_TIMEOUT_SECONDS = 660
@@ -101,7 +101,7 @@ def _run_stop(service: Service, options: argparse.Namespace) -> int:
 
 
 def _wait_for_rollback_execution(
-    service: Service, rolling: RollingServices, ended: Execution
+    service: Service, rolling: Guard, ended: Execution
 ) -> Execution | None:
     """Wait for a new execution to track the rollback, after the deployment's own has ``ended``.
 

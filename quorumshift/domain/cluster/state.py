@@ -224,3 +224,18 @@ def _summarize_lost_quorum(lost: LostQuorum) -> object:
     voters = sorted(node.raft_id or "" for node in (*lost.answering, *lost.unreachable, *lost.gone))
     last_index = next((node.report.last_index for node in lost.answering if node.report), 0)
     return voters, sorted(node.raft_id or "" for node in lost.gone), last_index
+
+
+def nodes_report_no_leader(cluster: ClusterObservation) -> bool:
+    """Whether some nodes answer, none of them knows a leader, and no quorum is proven."""
+    if cluster.has_proven_quorum:
+        return False  # a ZooKeeper follower can't name a leader that the guard doesn't reach
+    reports = [node.report for node in cluster.nodes if node.report]
+    return bool(reports) and not (cluster.declared or any(report.leader for report in reports))
+
+
+def lacks_quorum(cluster: ClusterObservation) -> bool:
+    """Whether the quorum is known to be lost: the nodes say so, or too few tasks are left."""
+    if any(node.report for node in cluster.nodes) or cluster.declared:
+        return nodes_report_no_leader(cluster) or bool(find_lost_quorum(cluster))
+    return sum(bool(node.task) for node in cluster.nodes) < quorum(cluster.desired_voters)

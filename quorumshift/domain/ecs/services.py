@@ -4,6 +4,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+ECS_LAG_SECONDS = 60.0
+"""How long ECS may show the state from before a change."""
+
 type Json = Mapping[str, Any]
 
 ON_DEMAND, SPOT = "FARGATE", "FARGATE_SPOT"

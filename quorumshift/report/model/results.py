@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.request.preview import Preview
 from quorumshift.domain.serialization import INLINE, OPTIONAL
-from quorumshift.guard.model.unlocking import Unlock
+from quorumshift.domain.unlock import Unlock
 from quorumshift.usecases.deployment.deployment_stopper import StopResult
 
 

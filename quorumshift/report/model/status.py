@@ -12,8 +12,8 @@ from quorumshift.domain.maintenance.plan import DuePlan
 from quorumshift.domain.reconciler.gaps import ProtectionGap
 from quorumshift.domain.serialization import INLINE, OPTIONAL, stored_as
 from quorumshift.domain.snapshots.retention import SavedSnapshot
-from quorumshift.guard.command_ports import Hold
-from quorumshift.guard.model.unlocking import Unlock
+from quorumshift.domain.unlock import Unlock
+from quorumshift.ports.guard import Hold
 from quorumshift.report.model.execution import ExecutionRecord, NodeProgress
 from quorumshift.report.model.nodes import NodeRow, get_stable_names
 

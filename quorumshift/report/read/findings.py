@@ -22,7 +22,7 @@ from quorumshift.domain.text import pass_or_fail
 from quorumshift.report.model.phrases import format_cluster_line, format_phase, format_wait
 from quorumshift.report.model.progress import Progress
 from quorumshift.report.read.execution import ExecutionData
-from quorumshift.report.read.execution_guard import GuardPolls, find_running_phase
+from quorumshift.report.read.rolling import load_rolling_reader
 
 _STARTED_STATUSES = (StageStatus.RUNNING, StageStatus.DONE, StageStatus.FAILED)
 
@@ -131,10 +131,9 @@ def _report_preparation(data: ExecutionData, progress: Progress) -> Iterator[Fin
 
 def _report_poll(data: ExecutionData, progress: Progress) -> Iterator[Finding]:
     """Yield what the latest poll found."""
-    polls = GuardPolls.read(data)
-    for step, is_rollback in polls.list_steps():
-        text = f"{step.kind} {step.node or step.address}: {step.reason}"
-        yield Finding("step", f"step {step.at} {text}", text, to_json(step) | {"back": is_rollback})
+    rolling = load_rolling_reader() if data.is_rolling else None
+    for text, step in rolling.describe_steps(data) if rolling else ():
+        yield Finding("step", f"step {step['at']} {text}", text, step)
     for stage in progress.stages:
         if stage.status in _STARTED_STATUSES:
             text = f"{stage.name} {stage.status}" + (stage.message and f": {stage.message}")
@@ -153,8 +152,7 @@ def _report_poll(data: ExecutionData, progress: Progress) -> Iterator[Finding]:
         text = f"{task.subject} stopped: {failure.reason}{exit_code}"
         yield Finding("task", f"task {failure.task}", text, to_json(failure))
     yield from _report_cluster(data, progress)
-    if polls.last.phase and "outcome" not in data.data:
-        phase = find_running_phase(data, polls)
+    if rolling and "outcome" not in data.data and (phase := rolling.read_phase(data)):
         yield Finding("phase", "phase", format_phase(phase), {"phase": phase.value})
     yield Finding("waits", "waits", format_wait(progress.forward_wait, progress.rule))
     if data.poll.aws_error:

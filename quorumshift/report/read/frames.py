@@ -15,22 +15,18 @@ from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.alarm_versions import add_version_clause
 from quorumshift.domain.deployment.approval import HOOK_MINUTES, TRAFFIC
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.poll import DeploymentDecision
 from quorumshift.domain.deployment.progress import StageStatus
 from quorumshift.domain.handover.locks import is_locked
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import PathRow
 from quorumshift.domain.messages.execution import Event, EventType
 from quorumshift.domain.messages.outcome import Messages
-from quorumshift.domain.rules import Phase
 from quorumshift.domain.serialization import from_json, to_json
-from quorumshift.guard.model.poll_state import Label
-from quorumshift.guard.views.messages import GuardMessages
 from quorumshift.report.model.nodes import NodeNames
 from quorumshift.report.model.progress import Progress
 from quorumshift.report.read.execution import ExecutionData
-from quorumshift.report.read.execution_guard import GuardPolls
 from quorumshift.report.read.progress import read_progress
+from quorumshift.report.read.rolling import load_rolling_reader
 from quorumshift.states import ACT, OBSERVE, PLAN, ROLLING_COMMENTS, STATES, WAITS
 
 STAGE_CAPTIONS = {
@@ -82,7 +78,7 @@ class FrameSeries:
         timeout is counted from here, so that the displayed deadline is early rather than late."""
         self._handover_caption = ""
         self._is_rolling = False
-        self._labels: Mapping[str, Label] = {}
+        self._labels: Mapping[str, dict[str, Any]] = {}
         self._observed_at = 0.0
         """When the displayed state of the cluster was observed."""
 
@@ -96,12 +92,14 @@ class FrameSeries:
         # A wait state's output repeats the previous poll, and the handover may have newer data.
         elif event.type is EventType.LEFT and event.document and event.state not in WAITS:
             data = ExecutionData.read(event.document)
-            progress, polls = read_progress(data), GuardPolls.read(data)
-            self._is_rolling, self._labels = data.is_rolling, polls.labels
+            progress = read_progress(data)
+            rolling = load_rolling_reader() if data.is_rolling else None
+            self._is_rolling = data.is_rolling
+            self._labels = rolling.read_labels(data) if rolling else {}
             self._add_frame(
                 event.at,
                 **self._build_deployment_fields(data, progress),
-                **(_build_rolling_fields(data, progress, polls) if data.is_rolling else {}),
+                **(rolling.build_frame_fields(data, progress) if rolling else {}),
                 **self._track_approval(event.at, progress),
             )
 
@@ -166,7 +164,7 @@ class FrameSeries:
         if data.stop and not data.stop_came_too_late:
             return "The deployment is being rolled back"
         if progress.approval:
-            messages = GuardMessages if data.is_rolling else Messages
+            messages = load_rolling_reader() if data.is_rolling else Messages
             return f"Waiting for approval before {messages.after_approval(progress.approval.pause)}"
         if progress.forward_wait:
             return progress.forward_wait
@@ -220,11 +218,11 @@ class FrameSeries:
         }
 
     def _label_node(self, address: str, short_name: str) -> dict[str, Any]:
-        """Return a node's ``name``, and in a rolling deployment the rest of its ``Label``."""
+        """Return a node's ``name``, and in a rolling deployment the rest of its label."""
         if not self._is_rolling:
             return {"name": short_name}
         if address in self._labels:
-            return dict(to_json(self._labels[address]))
+            return self._labels[address]
         return {"name": address, "new": short_name.startswith("g")}  # from an earlier release
 
     def _track_handover(self, state: str, document: Mapping[str, Any]) -> dict[str, Any]:
@@ -320,31 +318,4 @@ def _serialize_node(
         else None,
         "locked": is_locked(node, observation.at),
         "ended": node.task is None and not node.ready,
-    }
-
-
-def _build_rolling_fields(
-    data: ExecutionData, progress: Progress, polls: GuardPolls
-) -> dict[str, Any]:
-    assessment = data.poll.assessment
-    verdict = ""
-    if assessment and assessment.decision is not DeploymentDecision.WAIT:
-        is_good = assessment.decision is DeploymentDecision.SUCCEEDED
-        verdict = "good" if is_good else assessment.error or "bad"
-    fields = {
-        "sides": {side: progress.terms.colours[side].capitalize() for side in ("blue", "green")},
-        "bakes": polls.last.phase is Phase.BAKING,
-        "verdict": verdict,
-    }
-    if not (steps := polls.list_steps()):
-        return fields
-    cause = data.observation.assessment.cause
-    turn = {"done": len(polls.forward.steps), "goal": "blue", "why": cause}
-    return fields | {
-        "steps": [
-            {"step": f"{step.kind} {step.node or step.address}", "why": step.reason}
-            for step, _ in steps
-        ],
-        "votes": {"done": len(steps)},
-        "turns": [turn] if polls.rollback else [],
     }

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING
 
 from quorumshift.config.settings import LISTENER_VARIABLE, Settings
 from quorumshift.domain.cluster.health import Verdict, assess_health
@@ -16,9 +16,8 @@ if TYPE_CHECKING:
     from quorumshift.config import Configuration
     from quorumshift.domain.cluster.observation import ClusterObservation
     from quorumshift.domain.cluster.state import ClusterState
-    from quorumshift.guard.command_ports import Hold, RollingServices
-    from quorumshift.guard.deployments import RollingDeployments
     from quorumshift.names import Names
+    from quorumshift.ports.guard import Hold
 
 
 @dataclass(eq=False, kw_only=True)
@@ -70,16 +69,6 @@ class LiveService:
         from quorumshift.adapters.aws.functions import ObserveFunction
 
         return ObserveFunction(self.client("lambda"), self.wiring.deployments, self.names)
-
-    @property
-    def guard_reader(self) -> RollingServices:
-        """The reader of the guard's state. The service must have a guard."""
-        return cast("RollingServices", self.wiring.node_by_node)
-
-    @property
-    def guard_deployments(self) -> RollingDeployments:
-        """The guard's deployments and stored state. The service must have a guard."""
-        return cast("RollingDeployments", self.wiring.deployments)
 
     def look(self, deployment: str | None = None) -> ClusterState:
         """Observe the cluster once, optionally for a deployment. Raises ``ObservationFailed``."""

@@ -1,7 +1,9 @@
 """Chooses the readers for a service's mode. Each reader is a module, and is imported only if it's
-chosen."""
+chosen. The guard's are in its ``report`` package."""
 
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, cast
+
+from quorumshift import registry
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
@@ -104,13 +106,8 @@ def choose_status_reader(service: LiveService) -> StatusReader:
         from quorumshift.report.read import blue_green
 
         return blue_green
-    if service.settings.observe_only:
-        from quorumshift.report.read import observer
-
-        return observer
-    from quorumshift.report.read import guard
-
-    return guard
+    module = "report.observer" if service.settings.observe_only else "report.status"
+    return cast("StatusReader", registry.guard_module(module))
 
 
 def choose_forecaster(service: LiveService) -> Forecaster:
@@ -118,6 +115,4 @@ def choose_forecaster(service: LiveService) -> Forecaster:
         from quorumshift.report.read import blue_green_forecast
 
         return blue_green_forecast
-    from quorumshift.report.read import guard_forecast
-
-    return guard_forecast
+    return cast("Forecaster", registry.guard_module("report.forecast"))

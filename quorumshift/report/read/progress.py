@@ -15,6 +15,7 @@ from quorumshift.domain.serialization import get_mapping
 from quorumshift.report.model.logs import LoggedTask
 from quorumshift.report.model.progress import Progress, StoppedTask, Terms
 from quorumshift.report.read.execution import ExecutionData
+from quorumshift.report.read.rolling import load_rolling_reader
 
 _BLUE_GREEN_TERMS = Terms(
     check="hook",
@@ -65,12 +66,7 @@ def read_progress(data: ExecutionData) -> Progress:
         handover_id=data.deployment.id,
         tasks=tuple(_list_tasks(data)),
     )
-    if not data.is_rolling:
-        return progress
-    # Imported here, so that a blue/green command doesn't load the guard.
-    from quorumshift.report.read.execution_guard import adapt_progress
-
-    return adapt_progress(progress, data)
+    return load_rolling_reader().adapt_progress(progress, data) if data.is_rolling else progress
 
 
 def _list_tasks(data: ExecutionData) -> Iterator[LoggedTask]:

@@ -21,6 +21,7 @@ from quorumshift.report.model.execution import ExecutionRecord
 from quorumshift.report.model.progress import Progress
 from quorumshift.report.read.execution import ExecutionData
 from quorumshift.report.read.progress import read_progress
+from quorumshift.report.read.rolling import load_rolling_reader
 from quorumshift.states import SKIPPED
 
 if TYPE_CHECKING:
@@ -75,11 +76,9 @@ def read_record(execution: Execution, position: Position, now: float) -> Executi
     )
     names = name_versions_by_revision(data)
     if data.is_rolling:
-        from quorumshift.guard.views.version_names import version_names
-        from quorumshift.report.read.execution_guard import read_node_progress
-
-        record = replace(record, rolling=read_node_progress(data, progress, result))
-        names = version_names(data)
+        reader = load_rolling_reader()
+        record = replace(record, rolling=reader.read_node_progress(data, progress, result))
+        names = reader.name_versions(data)
     return replace(record, summary=_build_summary(record, data, names))
 
 

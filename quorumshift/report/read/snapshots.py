@@ -13,7 +13,7 @@ from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
 from quorumshift.config.settings import PREFIX
 from quorumshift.domain.errors import ObservationFailed, QuorumshiftError, SnapshotFailed
-from quorumshift.domain.snapshots.backups import compute_interval, why_missing
+from quorumshift.domain.snapshots.backups import compute_interval
 from quorumshift.domain.snapshots.occasions import (
     Occasion,
     find_occasion,
@@ -27,7 +27,6 @@ from quorumshift.domain.snapshots.retention import (
     format_saved_at,
     parse_series,
 )
-from quorumshift.guard.model.journals import Journal
 from quorumshift.report.model.status import SnapshotStatus
 from quorumshift.report.read.live_service import LiveService
 from quorumshift.states import SAVE_SNAPSHOT
@@ -126,10 +125,10 @@ def read_snapshot_status(service: LiveService) -> SnapshotStatus | None:
     failure = ""
     # If the cause of a failure can't be read, the snapshot's age is enough.
     with contextlib.suppress(QuorumshiftError), readable_errors(service.names):
-        if service.configuration.is_blue_green:
+        if guard := service.wiring.node_by_node:
+            failure = guard.describe_backup_failure(now)
+        else:
             failure = service.wiring.backup_log.describe_failure()
-        elif last_backup := service.guard_deployments.store.named(Journal.BACKUP).read():
-            failure = why_missing(last_backup, now)
     raft = service.configuration.raft
     is_once_a_day = registry.server_kind(raft.dialect).snapshots_leave_files and not raft.launcher
     return replace(

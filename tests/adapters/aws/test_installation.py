@@ -1,6 +1,6 @@
 """Tests the error messages of an installation or update whose Lambda functions fail.
 
-``tests/engines/rolling/test_removal.py`` has the end-to-end tests.
+``packages/guard/guard_tests/simulations/test_removal.py`` has the end-to-end tests.
 """
 
 import json

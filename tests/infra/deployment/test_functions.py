@@ -15,6 +15,7 @@ from fnmatch import fnmatchcase
 import pytest
 
 from infra.permissions.actions import WITHOUT_RESOURCE
+from quorumshift import bundle
 from quorumshift.adapters.aws.call_limits import FUNCTION_LIMITS
 from quorumshift.config import load
 from quorumshift.config.settings import Settings, evidence_group
@@ -62,12 +63,13 @@ def test_recover_has_at_least_the_memory_and_timeout_of_save_snapshot(template: 
 
 def test_declared_handlers_match_the_files_that_define_a_handler() -> None:
     files = {
-        file.relative_to(ROOT).as_posix()
-        for file in (ROOT / "tasks").rglob("*.py")
+        path
+        for path, file in bundle.list_lambda_sources(ROOT, with_guard=True).items()
+        if path.startswith("tasks/")
         if re.search(r"^(def handler\(|handler = )", file.read_text(encoding="utf-8"), re.M)
     }
     assert files == {
-        f"{module.replace('.', '/')}.py"
+        bundle.name_handler(module).removesuffix(".handler").replace(".", "/") + ".py"
         for module in (*HANDLERS, "tasks.check_update", "tasks.fill_secrets")
     }
 
@@ -210,7 +212,8 @@ def scan_adapters_for_actions() -> set[str]:
     unbound = r"(?=cloudwatch\.|logs\.(?:put|get)_|(?:ecs|elbv2)\.(?:describe_|list_tasks))"
     calls = re.compile(rf"\b(?:self\._|{unbound})({'|'.join(services)})\.([a-z_]+)\b(?!\.)")
     actions = set()
-    folders = (ROOT / "quorumshift" / name for name in ("adapters", "engines", "guard", "servers"))
+    folders = [ROOT / "quorumshift" / name for name in ("adapters", "engines", "servers")]
+    folders.append(bundle.find_module_path("quorumshift_guard"))
     for file in (file for folder in folders for file in folder.rglob("*.py")):
         if file.stem in EXCLUDED_ADAPTERS:
             continue

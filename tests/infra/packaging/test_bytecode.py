@@ -23,12 +23,14 @@ pytestmark = pytest.mark.may_skip
 @pytest.fixture
 def build(tmp_path, monkeypatch):
     source = tmp_path / "source.py"
-    monkeypatch.setattr(bundle, "list_lambda_sources", lambda root: {"tasks/greet.py": source})
+    monkeypatch.setattr(
+        bundle, "list_lambda_sources", lambda root, with_guard: {"tasks/greet.py": source}
+    )
 
     def build(name, text="print('hello')"):
         source.write_text(text)
         packages._compile_and_zip.cache_clear()
-        return write_code_zip(ROOT, tmp_path / f"{name}.zip")
+        return write_code_zip(ROOT, tmp_path / f"{name}.zip", with_guard=True)
 
     return build
 

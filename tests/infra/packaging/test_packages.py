@@ -147,7 +147,7 @@ def test_zip_is_small_and_import_linter_bars_handlers_from_the_omitted_packages(
     assert not [name for name in zipfile.ZipFile(zipped).namelist() if name.endswith(parts)]
     project = tomllib.loads((ROOT / "scripts/imports.toml").read_text("utf-8"))
     assert any(
-        contract.get("source_modules") == ["tasks"]
+        "tasks" in contract.get("source_modules", ())
         and lacking <= set(contract["forbidden_modules"])
         for contract in project["tool"]["importlinter"]["contracts"]
     )
@@ -161,6 +161,13 @@ def test_no_module_in_the_zip_has_a_top_level_import_of_an_omitted_module(zipped
     assert [path for path in paths if not names & {f"{path}.py", f"{path}/__init__.py"}] == []
 
 
+def test_a_pipelines_zip_has_none_of_the_guards_modules(zipped: Path) -> None:
+    left_out = bundle.list_lambda_sources(ROOT, with_guard=True).keys() - read_sources(zipped)
+    assert {"quorumshift_guard/loop.py", "tasks/rolling/observe.py"} <= left_out
+    prefixes = ("quorumshift_guard/", "tasks/rolling/")
+    assert not [name for name in read_sources(zipped) if name.startswith(prefixes)]
+
+
 @pytest.mark.extended
 def test_zip_is_identical_with_another_umask_time_zone_and_hash_seed(
     zipped: Path, tmp_path: Path
@@ -171,7 +178,7 @@ def test_zip_is_identical_with_another_umask_time_zone_and_hash_seed(
             "-c",
             "import os, sys; os.umask(0o077); sys.path.insert(0, sys.argv[1])\n"
             "from pathlib import Path; from infra.packaging.packages import write_code_zip\n"
-            "write_code_zip(Path(sys.argv[1]), Path('again.zip'))",
+            "write_code_zip(Path(sys.argv[1]), Path('again.zip'), with_guard=True)",
             str(ROOT),
         ],
         cwd=tmp_path,
@@ -211,9 +218,9 @@ def test_all_functions_are_deployed_from_the_zip(cloud_assembly: Path, zipped: P
 
 
 def test_database_ca_file_is_in_the_zip_only_if_configured(tmp_path, monkeypatch) -> None:
-    monkeypatch.setattr(bundle, "list_lambda_sources", lambda root: {})
-    plain = write_code_zip(ROOT, tmp_path / "plain.zip")
-    with_ca = write_code_zip(ROOT, tmp_path / "with-ca.zip", str(ca_file()))
+    monkeypatch.setattr(bundle, "list_lambda_sources", lambda root, with_guard: {})
+    plain = write_code_zip(ROOT, tmp_path / "plain.zip", with_guard=True)
+    with_ca = write_code_zip(ROOT, tmp_path / "with-ca.zip", str(ca_file()), with_guard=True)
     assert zipfile.ZipFile(with_ca.file).read(DATABASE_CA) == ca_file().read_bytes()
     assert DATABASE_CA not in zipfile.ZipFile(plain.file).namelist()
     assert with_ca.source_hash != plain.source_hash

@@ -49,7 +49,9 @@ class RuntimeApi(BaseHTTPRequestHandler):
 def sandbox(tmp_path_factory):
     """A folder with the equivalents of Lambda's ``/var/task`` and ``/var/runtime``."""
     folder = tmp_path_factory.mktemp("lambda")
-    with zipfile.ZipFile(write_code_zip(ROOT, folder / "functions.zip").file) as archive:
+    with zipfile.ZipFile(
+        write_code_zip(ROOT, folder / "functions.zip", with_guard=True).file
+    ) as archive:
         archive.extractall(folder / "task")
     (folder / "runtime").mkdir()
     for library in map(importlib.metadata.distribution, RUNTIME_LIBRARIES):

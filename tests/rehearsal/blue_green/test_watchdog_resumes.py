@@ -88,7 +88,7 @@ def handover(world: World, role: str, functions: Functions, hold: Path) -> str:
 def build_lambda_zip() -> bytes:
     file = io.BytesIO()
     with zipfile.ZipFile(file, "w") as archive:
-        for name, path in list_lambda_sources(ROOT).items():
+        for name, path in list_lambda_sources(ROOT, with_guard=False).items():
             archive.write(path, name)
     return file.getvalue()
 

@@ -1,8 +1,8 @@
 """Tests the CLI commands against a live rolling rehearsal, with one service and with a service per
 node.
 
-The steps and their assertions are in ``rolling_steps.py``. tests/engines/rolling/test_commands.py
-has the cases that need no rehearsal.
+The steps and their assertions are in ``rolling_steps.py``.
+packages/guard/guard_tests/simulations/test_commands.py has the cases that need no rehearsal.
 """
 
 import contextlib

@@ -20,6 +20,12 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from awsstage.testing.service import until
+from guard_tests.simulations.command_scenarios import (
+    APPROVALS,
+    BLUE_GREEN_TERMS,
+    deploy_and_reject_after_first_node,
+)
+from guard_tests.simulations.terminal import terminal
 from quorumshift.cli.live_page import LivePage, WebView
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.approval import TRAFFIC, ApprovalPoint
@@ -27,12 +33,6 @@ from quorumshift.names import Names
 from quorumshift.report.read.frames import STAGE_CAPTIONS
 from quorumshift.report.web.page import render_html
 from tests.browser import CHROMIUM, CHROMIUM_MISSING, chromium
-from tests.engines.rolling.command_scenarios import (
-    APPROVALS,
-    BLUE_GREEN_TERMS,
-    deploy_and_reject_after_first_node,
-)
-from tests.engines.rolling.terminal import terminal
 from tests.report.web.histories import (
     build_long_report_data,
     build_report_data,

@@ -21,8 +21,8 @@ from moto import mock_aws
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.containers import PENDING_IMAGE
 from quorumshift.domain.request.provenance import STACK_TAG
-from quorumshift.guard.aws.images import Pinner
-from quorumshift.guard.model.versions import Image, Version
+from quorumshift_guard.aws.images import Pinner
+from quorumshift_guard.model.versions import Image, Version
 from tasks import register_task_definition
 from tests.usecases.deployment.revision_account import OWN_REPOSITORY, Account
 

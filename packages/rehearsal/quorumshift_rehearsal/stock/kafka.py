@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 from awsstage.cloudmap import hosts as cloud_map
 from awsstage.core.preflight import CannotStart
-from quorumshift.servers.kafka.config import BROKER_PORT, CONTROLLER_PORT
+from quorumshift_guard.servers.kafka.config import BROKER_PORT, CONTROLLER_PORT
 from quorumshift_rehearsal.stock.base import (
     OWN_ADDRESS,
     Image,

@@ -19,7 +19,7 @@ from awsstage.cloudmap import hosts as cloud_map
 from awsstage.core.preflight import CannotStart
 from quorumshift import starter
 from quorumshift.domain.version_numbers import parse_version
-from quorumshift.servers.zookeeper.config import CLIENT_PORT, ELECTION_PORT, PEER_PORT
+from quorumshift_guard.servers.zookeeper.config import CLIENT_PORT, ELECTION_PORT, PEER_PORT
 from quorumshift_rehearsal.stock.base import (
     OWN_ADDRESS,
     Image,

@@ -4,6 +4,7 @@ import argparse
 from collections.abc import Callable
 from typing import Any
 
+from quorumshift import registry
 from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.prompts import NO_TERMINAL, has_terminal
 from quorumshift.cli.service import Service, add_options, explained, tell
@@ -129,7 +130,8 @@ def _add_shared_options(command: Any, name: str, handler: Callable[[Service], in
 
 def _run_install(service: Service) -> int:
     """Reject options that don't apply, and install the blue/green stacks or the guard."""
-    from quorumshift.cli.commands.install import blue_green, guard, recreate, takeover, workflow
+
+    from quorumshift.cli.commands.install import blue_green, recreate, takeover, workflow
 
     if service.options.restore_deleted:
         if service.options.apply_settings:
@@ -147,8 +149,9 @@ def _run_install(service: Service) -> int:
             "`quorumshift manual changes`"
         )
     takeover.refuse_takeover(service)
-    install = blue_green.install if service.configuration.is_blue_green else guard.install
-    exit_code = install(service)
+    is_blue_green = service.configuration.is_blue_green
+    installer = blue_green if is_blue_green else registry.guard_module("cli.install")
+    exit_code: int = installer.install(service)
     if exit_code == ExitCode.OK and (note := workflow.connect_workflow(service)):
         tell(note)
     return exit_code
@@ -156,13 +159,17 @@ def _run_install(service: Service) -> int:
 
 def _run_uninstall(service: Service) -> int:
     """Remove only the guard, or else all the stacks."""
-    from quorumshift.cli.commands.install import guard, removal
+
+    from quorumshift.cli.commands.install import removal
 
     configuration = service.configuration
-    if configuration.is_blue_green or guard.has_unfinished_service(service):
+    if configuration.is_blue_green:
+        return removal.uninstall(service)
+    guard = registry.guard_module("cli.install")
+    if guard.has_unfinished_service(service):
         return removal.uninstall(service)
     if service.options.delete_service is None:
-        return guard.uninstall(service)
+        return int(guard.uninstall(service))
     if configuration.adopt.service:
         raise InvalidRequest(
             "--delete-service doesn't apply to an adopted service, which quorumshift never "

@@ -5,6 +5,7 @@ that the stacks didn't create, and it keeps running. An *obstacle* is a reason t
 command.
 """
 
+import contextlib
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
@@ -20,7 +21,7 @@ from quorumshift.cli.commands.install.stranding import check_not_stranded
 from quorumshift.cli.commands.install.unfinished import has_never_served
 from quorumshift.cli.service import Service, tell
 from quorumshift.cli.snapshot_saving import describe_final_snapshot, save_snapshot
-from quorumshift.domain.errors import InvalidRequest, ObservationFailed
+from quorumshift.domain.errors import InvalidRequest, MissingResource, ObservationFailed
 from quorumshift.domain.recovery.quorum_recovery import WriteStop
 from quorumshift.domain.snapshots.occasions import Occasion
 from quorumshift.function_specs import MAX_LAMBDA_TIMEOUT_SECONDS, build_configured_specs
@@ -29,7 +30,7 @@ from quorumshift.install.changes import Obstacle, ResourceChange, StackEnding
 from quorumshift.install.service_stacks import LOAD_BALANCER, ServiceStacks
 from quorumshift.install.teardown import Teardown
 from quorumshift.names import RECOVER
-from quorumshift.report.read.fleet import why_uninstall_must_wait
+from quorumshift.report.read.live_service import LiveService
 
 _SKIP_SNAPSHOT_HINT = "To continue without one, add --no-snapshot."
 
@@ -271,3 +272,17 @@ class _Removal:
         return self._installer.print_result(
             StackEnding.DONE, changes, message, notes=notes, kept=tuple(retained), snapshot=snapshot
         )
+
+
+def why_uninstall_must_wait(service: LiveService) -> str:
+    """Return why the guard can't be removed yet, or an empty string if it can. No deployment
+    depends on a guard that only observes."""
+    guard = service.wiring.node_by_node
+    with contextlib.suppress(MissingResource):  # the services are gone
+        if guard and not service.settings.observe_only and guard.is_deploying():
+            return (
+                "Nothing was removed, because a deployment is in progress or held. Without the "
+                "locks, ECS would stop the old voters immediately. Wait for the deployment to "
+                "finish, or run `quorumshift stop`."
+            )
+    return ""

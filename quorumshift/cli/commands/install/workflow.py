@@ -146,7 +146,7 @@ class WorkflowUpdate:
             yield from review.review_paths(workflow, target)
 
     def _refresh_action(self, folder: Path) -> None:
-        outdated = local_action.find_outdated(folder)
+        outdated = local_action.find_outdated(folder, with_guard=self._configuration.uses_guard)
         if outdated and all(self._write(file, content) for file, content in outdated.items()):
             self._changes.append(f"Copied this release's action to {os.path.relpath(folder)}.")
 

@@ -10,8 +10,8 @@ from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecu
 from quorumshift.adapters.aws.stepfunctions.history import order_by_start
 from quorumshift.adapters.aws.stepfunctions.sequence import StepFunctionsSequence
 from quorumshift.domain.errors import ObservationFailed
-from quorumshift.guard.aws.action_log import summarize_action
-from quorumshift.guard.model.actions import Machine, Result, StartExecution
+from quorumshift_guard.aws.action_log import summarize_action
+from quorumshift_guard.model.actions import Machine, Result, StartExecution
 from tests.adapters.aws.api import Api, make_client_error
 
 MACHINE = "arn:aws:states:us-east-1:123456789012:stateMachine:sample-deploy"

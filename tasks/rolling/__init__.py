@@ -1,1 +1,0 @@
-"""The Lambda handlers specific to rolling deployments. ``FunctionSpec.module`` selects them."""
