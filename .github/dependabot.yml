@@ -51,6 +51,7 @@ updates:
   - package-ecosystem: docker
     directories:
       - /examples/http/*
+      - /packages/guard/quorumshift_guard/servers/*/starter
       - /quorumshift/servers/*/starter
     schedule:
       interval: weekly

@@ -8,6 +8,31 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 
 ROOT = Path(__file__).parents[1]
+GUARD_FOLDER = "packages/guard/quorumshift_guard"
+HAS_GUARD = (ROOT / GUARD_FOLDER).is_dir()
+PRODUCT_FOLDERS = ("infra", "quorumshift", "tasks", "workflows", *([GUARD_FOLDER] * HAS_GUARD))
+"""The product's top-level packages, without the simulated AWS and the rehearsal."""
+
+
+def list_product_modules(*packages: str) -> dict[str, Path]:
+    """Map the name of each of the product's modules to its file.
+
+    ``packages`` selects modules by their dotted prefix. Each must match something, so that a test
+    can't silently stop covering code that has moved. The guard's are ignored if it's absent.
+    """
+    modules = {
+        ".".join(file.relative_to(folder.parent).with_suffix("").parts): file
+        for folder in (ROOT / name for name in PRODUCT_FOLDERS)
+        for file in sorted(folder.rglob("*.py"))
+    }
+    selected: dict[str, Path] = {}
+    for package in packages:
+        found = {name: modules[name] for name in modules if f"{name}.".startswith(f"{package}.")}
+        is_absent = package.startswith("quorumshift_guard") and not HAS_GUARD
+        assert found or is_absent, f"the product has no package named {package}"
+        selected |= found
+    selected = selected if packages else modules
+    return {name.removesuffix(".__init__"): file for name, file in selected.items()}
 
 
 @functools.cache

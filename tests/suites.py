@@ -8,6 +8,8 @@ import re
 
 import pytest
 
+from tests.source_files import HAS_GUARD
+
 QUICK, EXTENDED, SLOW, ALL = "quick", "extended", "slow", "all"
 
 
@@ -46,7 +48,8 @@ def pytest_collection_modifyitems(config, items):
     is_selected = _build_selector(config)
     selected, deselected = [], []
     for item in items:
-        (selected if is_selected(item) else deselected).append(item)
+        can_run = HAS_GUARD or not item.get_closest_marker("guard")
+        (selected if can_run and is_selected(item) else deselected).append(item)
     config.hook.pytest_deselected(items=deselected)
     if all(_get_suite(item) == QUICK for item in selected):
         # Start the end-to-end test first, so that the other workers don't end up waiting for it.

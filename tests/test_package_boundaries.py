@@ -5,22 +5,22 @@ uses ``is_blue_green``. Import cycles must not span packages.
 """
 
 import ast
-from pathlib import Path
 
 import grimp
 import pytest
 
 from quorumshift import registry
+from tests.source_files import HAS_GUARD, list_product_modules
 
 pytestmark = pytest.mark.extended
 
-ROOT = Path(__file__).parents[1]
-PACKAGES = ("quorumshift", "infra", "tasks", "workflows")
 PLUGIN_PACKAGES = {**registry.SERVERS, **registry.ENGINES}
 SELECTORS = {"dialect", "engine", "server", "server_kind", "kind"}
 """Names of variables and attributes that hold a server type, an engine, or the name of either."""
 AMBIGUOUS = {"http", "ecs"}
 """Names that are also a URL scheme or an AWS service. They count only next to a selector."""
+GUARD_SUBPACKAGES = (["cli"], ["engine"], ["infra"], ["report"], ["servers"], ["tasks"])
+"""The guard's other modules form its control loop and its storage, which count as one package."""
 PRESET_MODULES = ("quorumshift.doctor.preset_", "quorumshift_guard.servers.declared.upgrades")
 """In these modules, "kafka" names the preset, and not the server kind."""
 
@@ -32,7 +32,7 @@ def find_plugin_references(source, module):
         for name, package in PLUGIN_PACKAGES.items()
         if not f"{module}.".startswith((f"{package}.", f"infra.engines.{name}."))
     }
-    if module.startswith("quorumshift_guard."):  # all of it belongs to this engine
+    if module.startswith("quorumshift_guard"):  # all of it belongs to this engine
         foreign.pop("rolling", None)
     tree = ast.parse(source)
     constants = {
@@ -73,16 +73,10 @@ def find_plugin_references(source, module):
 def scan_source(find):
     return [
         location
-        for package in (
-            *(ROOT / name for name in PACKAGES),
-            ROOT / "packages/guard/quorumshift_guard",
-        )
-        for file in package.rglob("*.py")
-        if file != ROOT / "quorumshift/config/choices.py"
-        if file != ROOT / "quorumshift/config/migration.py"  # old formats name their engines
-        for location in find(
-            file.read_text(), ".".join(file.relative_to(package.parent).with_suffix("").parts)
-        )
+        for module, file in list_product_modules().items()
+        if module != "quorumshift.config.choices"
+        if module != "quorumshift.config.migration"  # old formats name their engines
+        for location in find(file.read_text(), module)
     ]
 
 
@@ -110,12 +104,14 @@ def test_scanner_detects_a_planted_server_or_engine_reference(planted):
 
 def build_import_graph():
     """Include imports for type annotations, which the import contracts leave out."""
-    return grimp.build_graph("quorumshift", cache_dir=None)
+    return grimp.build_graph("quorumshift", *(["quorumshift_guard"] * HAS_GUARD), cache_dir=None)
 
 
 def find_cross_package_cycles(graph):
     def package(module):
         parts = module.split(".")
+        if parts[0] == "quorumshift_guard" and parts[1:2] not in GUARD_SUBPACKAGES:
+            return parts[:1]
         return parts[: 3 if parts[1:2] in (["engines"], ["servers"]) else 2]
 
     reached = {module: graph.find_upstream_modules(module) for module in graph.modules}

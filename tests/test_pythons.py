@@ -11,7 +11,7 @@ from packaging.utils import parse_wheel_filename
 from packaging.version import Version
 
 from quorumshift.starter import build_launcher
-from tests.config.files import ROOT
+from tests.source_files import ROOT, list_product_modules
 
 pytestmark = pytest.mark.extended
 LINUX = [f"manylinux{tag}_x86_64" for tag in (1, 2010, 2014, *(f"_2_{n}" for n in range(5, 35)))]
@@ -45,7 +45,7 @@ def test_every_locked_package_has_a_wheel(minor: int) -> None:
 def test_the_generated_code_runs_on_the_oldest_protobuf_that_is_allowed() -> None:
     """A newer generator writes code that refuses every protobuf older than itself."""
     (oldest,) = set(re.findall(r"protobuf>=([\d.]+),", (ROOT / "pyproject.toml").read_text()))
-    files = (ROOT / "quorumshift").rglob("*_pb2.py")
+    files = [file for name, file in list_product_modules().items() if name.endswith("_pb2")]
     generator_versions = [
         re.findall(r"Protobuf Python Version: (.+)", file.read_text())[0] for file in files
     ]
@@ -57,7 +57,7 @@ def run_debian_python(*arguments, **variables):
     return subprocess.run(command, env=variables, capture_output=True, text=True)
 
 
-@pytest.mark.parametrize("server", ["etcd", "zookeeper"])
+@pytest.mark.parametrize("server", ["etcd", pytest.param("zookeeper", marks=pytest.mark.guard)])
 def test_the_launcher_loads_on_debians_python(tmp_path, server):
     launcher = tmp_path / "launcher.pyz"
     launcher.write_bytes(build_launcher(server))

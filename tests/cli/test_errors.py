@@ -9,7 +9,7 @@ import pytest
 from quorumshift.cli.commands import plan
 from quorumshift.cli.main import main
 from quorumshift_rehearsal import cli as rehearse
-from tests.config.files import ROOT
+from tests.source_files import ROOT, list_product_modules
 
 
 def raise_unexpected_error(_: object) -> NoReturn:
@@ -37,9 +37,11 @@ def test_an_unexpected_error_prints_one_line_and_is_raised_only_with_debug(
         main([verb, "--debug"])
 
 
-CLI_SOURCE_GLOBS = (
-    "quorumshift/cli/**/*.py",
-    "quorumshift/report/*.py",
+CLI_PACKAGES = (
+    *("quorumshift.cli", "quorumshift.report"),
+    *("quorumshift_guard.cli", "quorumshift_guard.report"),
+)
+REHEARSAL_CLI_GLOBS = (
     "packages/rehearsal/quorumshift_rehearsal/cli.py",
     "packages/rehearsal/quorumshift_rehearsal/command/arms.py",
     "packages/rehearsal/quorumshift_rehearsal/views/*.py",
@@ -67,10 +69,11 @@ def find_functions_printing_to_stdout(source: str, path: str) -> Iterator[str]:
 
 def test_only_the_functions_that_write_results_print_to_stdout() -> None:
     """A script that captures stdout must not receive log lines."""
+    files = [*list_product_modules(*CLI_PACKAGES).values()]
+    files += (path for pattern in REHEARSAL_CLI_GLOBS for path in ROOT.glob(pattern))
     found = {
         name
-        for part in CLI_SOURCE_GLOBS
-        for path in sorted(ROOT.glob(part))
+        for path in files
         for name in find_functions_printing_to_stdout(
             path.read_text(encoding="utf-8"), str(path.relative_to(ROOT))
         )

@@ -6,11 +6,11 @@ import pytest
 
 from quorumshift.cli.commands.manual import list_pages, split_sections
 from quorumshift.cli.main import main
-from tests.docs.blocks import ROOT
+from tests.source_files import PRODUCT_FOLDERS, ROOT
 
 pytestmark = pytest.mark.extended
 
-SOURCE_FOLDERS = ("quorumshift", "infra", "tasks", "workflows", "packages/rehearsal")
+SOURCE_FOLDERS = (*PRODUCT_FOLDERS, "packages/rehearsal")
 NOT_PAGES = {"raft-over-http.yaml"}
 
 

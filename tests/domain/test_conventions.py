@@ -2,36 +2,25 @@
 
 import dataclasses
 import importlib
-import pkgutil
 from collections.abc import Iterator
 from enum import Enum
 from typing import Any
 
-import quorumshift.domain
-import quorumshift.usecases
-import quorumshift_guard.decisions
-import quorumshift_guard.model
-import tasks
 from quorumshift.domain.messages.failure import STATUS
 from quorumshift.domain.messages.headlines import Event
 from quorumshift.domain.rules import ReplacementReason, Rule
+from tests.source_files import HAS_GUARD, list_product_modules
+
+PACKAGES = (
+    *("quorumshift.domain", "quorumshift.usecases", "tasks"),
+    *("quorumshift_guard.decisions", "quorumshift_guard.model", "quorumshift_guard.tasks"),
+)
 
 
 def _find_classes() -> Iterator[type]:
-    for package in (
-        quorumshift.domain,
-        quorumshift_guard.decisions,
-        quorumshift_guard.model,
-        quorumshift.usecases,
-        tasks,
-    ):
-        for module_info in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
-            module = importlib.import_module(module_info.name)
-            yield from (
-                cls
-                for cls in vars(module).values()
-                if isinstance(cls, type) and cls.__module__ == module_info.name
-            )
+    for name in list_product_modules(*PACKAGES):
+        members = vars(importlib.import_module(name)).values()
+        yield from (cls for cls in members if isinstance(cls, type) and cls.__module__ == name)
 
 
 CLASSES = list(_find_classes())
@@ -82,16 +71,12 @@ ALLOWED_NON_EMPTY_DEFAULTS: dict[str, Any] = {
     "LimitedContract.lacks": ("member removal", "leadership transfer"),
     "LimitedContract.name": "a contract",
     "LimitedContract.page": "docs/blue-green/handover.md",
-    "Move.pending": True,  # the repair loop continues unless it saw that nothing is left
     "Plan.cover": "quorum",
-    "PollState.phase": "replacing",
     "Policy.reconcile": True,
     "Policy.voters": "all",
     "Problem.locks_green": True,
-    "DeploymentRecord.status": "running",
     "MemberStatus.capabilities": "full",
     "ScheduledSnapshots.logs_every_write": True,  # a use case's setting, which is never stored
-    "ServiceTasks.may_retire": True,
     "Request.when_busy": "fail",
     "Verification.decision": "proceed",  # earlier releases stored no other verdict
     "VersionNames.new": "the new version",
@@ -99,6 +84,13 @@ ALLOWED_NON_EMPTY_DEFAULTS: dict[str, Any] = {
     # The periodic reconciler assumes that an execution tracks the deployment, unless it saw none.
     "PeriodicObservation.followed": True,
 }
+if HAS_GUARD:
+    ALLOWED_NON_EMPTY_DEFAULTS |= {
+        "Move.pending": True,  # the repair loop continues unless it saw that nothing is left
+        "PollState.phase": "replacing",
+        "DeploymentRecord.status": "running",
+        "ServiceTasks.may_retire": True,
+    }
 
 
 def _list_defaults(cls: Any) -> Iterator[tuple[str, Any]]:

@@ -5,18 +5,22 @@ In a team's CDK app, the names ``infra``, ``tasks`` and ``workflows`` may be the
 
 import ast
 import re
-from pathlib import Path
 
 import pytest
 
-ROOT = Path(__file__).parents[2]
+from tests.source_files import ROOT, list_product_modules
+
 TOP_LEVEL_NAME = re.compile(r"(infra|tasks|workflows)\b")
 
 
 def list_top_level_imports(source):
     """Return the names that ``source`` imports from one of the three top-level packages."""
-    names = []
-    for node in ast.walk(ast.parse(source)):
+    names, tree = [], ast.parse(source)
+    for statement in tree.body:
+        match statement:
+            case ast.If(test=ast.Name("TYPE_CHECKING")):  # never runs, but its `else` does
+                statement.body = []
+    for node in ast.walk(tree):
         if isinstance(node, ast.Import):
             names += [alias.name for alias in node.names]
         elif isinstance(node, ast.ImportFrom) and not node.level:
@@ -30,8 +34,7 @@ def list_top_level_imports(source):
 
 
 def test_infra_imports_nothing_by_a_name_that_a_teams_app_may_use():
-    files = list((ROOT / "infra").rglob("*.py"))
-    assert files
+    files = list_product_modules("infra", "quorumshift_guard.infra").values()
     imports = [
         f"{file.relative_to(ROOT)}: {name}"
         for file in files
@@ -46,6 +49,7 @@ def test_infra_imports_nothing_by_a_name_that_a_teams_app_may_use():
         "from infra.network import Vpc",
         "from infra import terraform",
         "import tasks.wiring",
+        "if TYPE_CHECKING:\n    pass\nelse:\n    import infra",
         "def render():\n    from workflows import deploy",
         "import_module(f'infra.engines.{engine}')",
         "importlib.import_module('workflows')",

@@ -12,12 +12,13 @@ from typing import Any
 import pytest
 import trustme
 
+from quorumshift import bundle
 from quorumshift.domain.errors import InvalidConfiguration, QuorumshiftError
 from quorumshift_rehearsal import synthesis
+from tests.source_files import GUARD_FOLDER, PRODUCT_FOLDERS, ROOT
 
 pytestmark = pytest.mark.extended
 
-ROOT = Path(__file__).parents[2]
 CONFIG = ROOT / "examples" / "etcd" / "quorumshift.toml"
 SNAKETRON = ROOT / "quorumshift.toml"
 
@@ -36,10 +37,11 @@ def ignore_progress(text: str) -> None:
 def checkout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A copy of the sources, which nobody edits while a test runs."""
     copy = tmp_path / "checkout"
-    for part in ("infra", "quorumshift", "tasks", "workflows"):
+    for part in PRODUCT_FOLDERS:
         shutil.copytree(ROOT / part, copy / part, ignore=shutil.ignore_patterns("__pycache__"))
     shutil.copy(ROOT / "cdk.json", copy)
     monkeypatch.setattr(synthesis, "ROOT", copy)
+    monkeypatch.setattr(bundle, "find_module_path", lambda _: copy / GUARD_FOLDER)
     return copy
 
 
@@ -118,6 +120,10 @@ def test_cache_key_depends_on_the_ca_file_contents(tmp_path: Path) -> None:
         "quorumshift/adapters/__init__.py",
         "tasks/hooks/__init__.py",
         "workflows/golden/deploy.asl.json",
+        *(
+            pytest.param(f"{GUARD_FOLDER}/{name}", marks=pytest.mark.guard)
+            for name in ("infra/stack.py", "tasks/observe.py", "workflows/golden/guard.asl.json")
+        ),
     ],
 )
 def test_cache_key_depends_on_the_source_files(checkout: Path, changed: str) -> None:

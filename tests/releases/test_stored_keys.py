@@ -6,9 +6,9 @@ The JSON reader ignores unknown keys, so a renamed field would silently lose its
 import re
 from dataclasses import field, make_dataclass
 
-from quorumshift import bundle
 from quorumshift.domain.serialization import stored_as
 from tests.releases.stored_keys import COMMITTED_LIST, ROOT_TYPES, build_list, describe_types
+from tests.source_files import list_product_modules
 
 DESERIALIZED_TYPE = re.compile(
     r"(?:from_json|from_partial_json|Stream|\.section|\.optional|\.journal|\.stream)\(\s*([A-Z]\w+),"
@@ -25,8 +25,7 @@ def test_json_keys_enum_values_and_schema_names_match_the_committed_list():
 def test_list_covers_every_type_that_the_product_deserializes():
     deserialized = {
         name
-        for folder in ("quorumshift", "tasks")
-        for file in (bundle.root() / folder).rglob("*.py")
+        for file in list_product_modules().values()
         for name in DESERIALIZED_TYPE.findall(file.read_text())
     }
     listed = {stored_type.__name__ for stored_type in describe_types(ROOT_TYPES)}

@@ -9,7 +9,6 @@ import io
 import json
 from collections.abc import Iterator
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -47,8 +46,8 @@ from tests.domain.strategies import fleet
 from tests.domain.unsafe_text import find_unsafe_characters
 from tests.report.recorded import RECORDING_NAMES, Replay, replay_recording
 from tests.report.sample_status import HEALTHY, RECORD, with_health
+from tests.source_files import ROOT, list_product_modules
 
-ROOT = Path(__file__).parents[2]
 HOSTILE = (
     "\x1b]0;x\x07\x1b[2J\x9b31m\x7f\u202ehidden\u2066\ud800\r\n::add-mask::x\n##[error]y\u2028"
 )
@@ -68,21 +67,17 @@ ESCAPING_FUNCTIONS = (
 
 def find_output_calls() -> Iterator[tuple[str, ast.Call]]:
     """Yield the location and the AST node of each call in the product that outputs text."""
-    for folder in ("quorumshift", "tasks"):
-        for path in sorted((ROOT / folder).rglob("*.py")):
-            name = str(path.relative_to(ROOT))
-            if name.startswith("packages/rehearsal/quorumshift_rehearsal/"):
-                continue
-            for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
-                if isinstance(node, ast.Call) and _is_output_call(node, name):
-                    yield f"{name}:{node.lineno}", node
+    for module, path in list_product_modules("quorumshift", "quorumshift_guard", "tasks").items():
+        for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
+            if isinstance(node, ast.Call) and _is_output_call(node, module):
+                yield f"{path.relative_to(ROOT)}:{node.lineno}", node
 
 
-def _is_output_call(call: ast.Call, name: str) -> bool:
+def _is_output_call(call: ast.Call, module: str) -> bool:
     """Return whether this calls ``print``, or a write method in the CLI or report code."""
     if isinstance(call.func, ast.Name):
         return call.func.id == "print"
-    is_cli_or_report = name.startswith(("quorumshift/cli/", "quorumshift/report/"))
+    is_cli_or_report = module.split(".")[1:2] in (["cli"], ["report"])
     return (
         is_cli_or_report
         and isinstance(call.func, ast.Attribute)

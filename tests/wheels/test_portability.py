@@ -16,6 +16,7 @@ import pytest
 from quorumshift.cli.main import main
 from quorumshift.cli.output import configure_output_encoding, print_result
 from tests.docs.blocks import PAGES, ROOT
+from tests.source_files import list_product_modules
 
 pytestmark = pytest.mark.extended
 
@@ -49,12 +50,17 @@ for arguments in sys.argv[1].split(";"):
     except SystemExit as end:
         print("exit", end.code)
 """
-PORTABLE_SOURCE_FILES = [
-    file.relative_to(ROOT)
-    for folder in ("quorumshift", "infra")
-    for file in sorted((ROOT / folder).rglob("*.py"))
-    if "launcher" not in file.parts
-]
+PORTABLE_MODULES = {
+    name: file
+    for name, file in list_product_modules("infra", "quorumshift", "quorumshift_guard").items()
+    if "launcher" not in name.split(".")
+}
+NEED_THE_CDK_OR_SDK = (
+    "infra",
+    "quorumshift.cdk",
+    "quorumshift_guard.infra",
+    "quorumshift_guard.workflows.rolling",
+)
 
 
 def test_source_uses_no_posix_only_api_or_default_encoding():
@@ -63,8 +69,7 @@ def test_source_uses_no_posix_only_api_or_default_encoding():
     default_encoding = r"\.read_text\(\)|\.write_text\([^,()]*\)|text=True\)"
     pattern = re.compile("|".join([*calls, imports, default_encoding, "%-[dHm]"]), re.M)
     found = {
-        str(file): pattern.search((ROOT / file).read_text("utf-8"))
-        for file in PORTABLE_SOURCE_FILES
+        name: pattern.search(file.read_text("utf-8")) for name, file in PORTABLE_MODULES.items()
     }
     assert {file: one[0] for file, one in found.items() if one} == {}
 
@@ -74,9 +79,9 @@ def test_help_init_and_plan_work_on_simulated_windows_and_rehearse_is_refused(tm
     (tmp_path / "seen.json").write_text(observation.read_text("utf-8"), "utf-16")
     typed = "--help; init --server etcd --name orders; plan --observation seen.json; rehearse"
     modules = [
-        ".".join(file.with_suffix("").parts)
-        for file in PORTABLE_SOURCE_FILES
-        if file.parts[0] == "quorumshift" and file.stem not in ("__main__", "__init__", "cdk")
+        name
+        for name in PORTABLE_MODULES
+        if not name.startswith(NEED_THE_CDK_OR_SDK) and not name.endswith("__main__")
     ]
     strict = ("-X", "warn_default_encoding", "-W", "error::EncodingWarning:quorumshift")
     ran = subprocess.run(

@@ -17,6 +17,7 @@ from quorumshift.adopt.local_action import build_files
 from quorumshift.cli.errors import ExitCode
 from quorumshift.doctor.package_copies import LANGUAGES, find_copies, get_shipped, read_sources
 from tests.infra.own_app import synthesize_beside_own_packages
+from tests.source_files import list_product_modules
 from tests.wheels.conftest import ROOT, Installed
 
 pytestmark = pytest.mark.slow
@@ -61,12 +62,12 @@ def test_installed_source_files_match_the_checkout(
 ) -> None:
     """Installers cache wheels, and every build of a checkout has the same name and version."""
     installed: Installed = request.getfixturevalue(environment)
-    (product,) = installed.bin.parent.glob("lib/python*/site-packages/quorumshift")
-    here = ROOT / "quorumshift"
-    names = {str(file.relative_to(here)) for file in here.rglob("*.py")}
-    assert names <= {str(file.relative_to(product)) for file in product.rglob("*.py")}
-    _, different, unreadable = filecmp.cmpfiles(here, product, names, shallow=False)
-    assert (different, unreadable) == ([], [])
+    (site_packages,) = installed.bin.parent.glob("lib/python*/site-packages")
+    modules = list_product_modules("quorumshift", "quorumshift_guard")
+    modules.pop("quorumshift_guard.workflows.rolling", None)  # users get the rendered JSON
+    for name, file in modules.items():
+        depth = name.count(".") + 1 + (file.name == "__init__.py")
+        assert filecmp.cmp(file, site_packages.joinpath(*file.parts[-depth:]), shallow=False), name
 
 
 @pytest.mark.parametrize("verb", COMMANDS_THAT_CALL_AWS)

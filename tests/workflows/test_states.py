@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from quorumshift.states import DEPLOY, HANDOVER, REPAIRS, ROLLING, STATES, State, StateType
+from tests.source_files import PRODUCT_FOLDERS, ROOT
 from tests.workflows.interpreter import get_state_type
 from workflows.rendered import machine
 
-ROOT = Path(__file__).parents[2]
 TABLE = Path("quorumshift/states.py")
 GRANTS = {
     Path("quorumshift/function_specs.py"),
@@ -23,7 +23,7 @@ WORKFLOWS = {
     Path("workflows/handover.py"),
     Path("packages/guard/quorumshift_guard/workflows/rolling.py"),
 }
-SOURCES = ("quorumshift", "tasks", "infra", "workflows", "packages/rehearsal", "benchmarks")
+SOURCES = (*PRODUCT_FOLDERS, "packages/rehearsal", "benchmarks")
 OTHER_MEANINGS = {
     *("CreateDeployment", "RegisterTaskDefinition", "Failed", "Skipped", "Baking"),  # words of AWS
     *("Deployed", "RolledBack", "Plan", "Held", "Superseded"),  # outcomes, a class

@@ -1,11 +1,13 @@
 """Finds the AWS operations that the product calls, by parsing its source code."""
 
 import ast
-from pathlib import Path
 
-import quorumshift
+from tests.source_files import list_product_modules
 
-ROOT = Path(quorumshift.__file__).parent
+PACKAGES = (
+    *(f"quorumshift.{name}" for name in ("adapters", "adopt", "doctor", "engines", "servers")),
+    "quorumshift_guard",
+)
 SERVICES = (
     *("application-autoscaling", "cloudwatch", "codebuild", "codedeploy", "ec2", "ecr", "ecs"),
     *("elbv2", "iam", "lambda", "logs", "scheduler", "secretsmanager", "service-quotas", "sns"),
@@ -19,8 +21,7 @@ def find_called_methods() -> dict[str, str]:
     The sandbox is excluded, because its resources have their own names and are always deleted.
     """
     locations: dict[str, str] = {}
-    folders = ("adapters", "adopt", "doctor", "engines", "guard", "servers")
-    for path in (source for folder in folders for source in (ROOT / folder).rglob("*.py")):
+    for path in list_product_modules(*PACKAGES).values():
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
             if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute):
                 locations[node.func.attr] = f"{path.name}:{node.lineno}"

@@ -39,10 +39,11 @@ from quorumshift.names import (
     WATCHDOG,
     to_snake_case,
 )
-from tests.handlers import HANDLERS
+from tests.handlers import HANDLERS, name_deployed_module
 from tests.infra.deployment.resources import NAMES, get_function_role, index_functions_by_name
 from tests.infra.template import Template, as_list, merge_stacks
 from tests.sample import EVERY_SPEC
+from tests.source_files import list_product_modules
 from tests.synthesized import ETCD, ROOT, WITHOUT_TRANSFER, synthesized
 from tests.workflows.interpreter import get_state_type
 
@@ -69,7 +70,7 @@ def test_declared_handlers_match_the_files_that_define_a_handler() -> None:
         if re.search(r"^(def handler\(|handler = )", file.read_text(encoding="utf-8"), re.M)
     }
     assert files == {
-        bundle.name_handler(module).removesuffix(".handler").replace(".", "/") + ".py"
+        name_deployed_module(module).replace(".", "/") + ".py"
         for module in (*HANDLERS, "tasks.check_update", "tasks.fill_secrets")
     }
 
@@ -212,9 +213,8 @@ def scan_adapters_for_actions() -> set[str]:
     unbound = r"(?=cloudwatch\.|logs\.(?:put|get)_|(?:ecs|elbv2)\.(?:describe_|list_tasks))"
     calls = re.compile(rf"\b(?:self\._|{unbound})({'|'.join(services)})\.([a-z_]+)\b(?!\.)")
     actions = set()
-    folders = [ROOT / "quorumshift" / name for name in ("adapters", "engines", "servers")]
-    folders.append(bundle.find_module_path("quorumshift_guard"))
-    for file in (file for folder in folders for file in folder.rglob("*.py")):
+    packages = (f"quorumshift.{name}" for name in ("adapters", "engines", "servers"))
+    for file in list_product_modules(*packages, "quorumshift_guard").values():
         if file.stem in EXCLUDED_ADAPTERS:
             continue
         for client, operation in calls.findall(file.read_text(encoding="utf-8")):

@@ -23,16 +23,18 @@ from quorumshift.function_specs import FUNCTIONS
 from quorumshift.names import get_handler_module
 from quorumshift.wiring import Wiring
 from quorumshift_rehearsal.database.authority import ca_file
-from tests.handlers import HANDLERS
+from tests.handlers import HANDLERS, PIPELINE_HANDLERS, name_deployed_module
 from tests.sample import SETTINGS, SNAKETRON
-from tests.synthesized import ROOT, SHIPPED
+from tests.synthesized import ETCD, ROLLING, ROOT, SHIPPED, synthesized
 
 MAX_SOURCE_BYTES, MAX_ZIP_BYTES = 3_975_000, 4_700_000
 RESTRICTED_IMPORTS_SCRIPT = """
-import sys
+import os, sys
 package, allowed, code = sys.argv[1:]
-allowed = {"quorumshift", "tasks", *allowed.split(",")}
+allowed = {"quorumshift", "quorumshift_guard", "tasks", *allowed.split(",")}
 sys.path.insert(0, package)
+if not os.path.isdir(f"{package}/quorumshift_guard"):
+    sys.modules["quorumshift_guard"] = None  # hides the checkout's copy
 
 class Only:
     def find_spec(self, name, path=None, target=None):
@@ -43,7 +45,7 @@ class Only:
 sys.meta_path.insert(0, Only())
 exec(code)
 for name, module in list(sys.modules.items()):
-    if name.partition(".")[0] in ("quorumshift", "tasks"):
+    if module and name.partition(".")[0] in ("quorumshift", "quorumshift_guard", "tasks"):
         assert module.__file__.startswith(package), module.__file__
 """
 # Both lists include the libraries' own dependencies.
@@ -58,14 +60,25 @@ LIBRARIES = (
 )
 
 
+in_both_modes = pytest.mark.parametrize(
+    "zipped",
+    [pytest.param(ETCD, id="pipeline"), pytest.param(ROLLING, id="guard", marks=pytest.mark.guard)],
+    indirect=True,
+)
+
+
 @pytest.fixture(scope="module")
-def zipped(cloud_assembly: Path) -> Path:
-    """The zip that the sample's functions are deployed from."""
-    assets = json.loads((cloud_assembly / "sample-deployment.assets.json").read_text())["files"]
-    (file,) = {cloud_assembly / asset["source"]["path"] for asset in assets.values()} & {
-        *cloud_assembly.glob("*.zip")
-    }
+def zipped(request: pytest.FixtureRequest) -> Path:
+    """The zip that a service's functions are deployed from. The default service is a pipeline."""
+    assembly = synthesized(getattr(request, "param", ETCD))
+    (manifest,) = assembly.glob("*-deployment.assets.json")
+    assets = json.loads(manifest.read_text())["files"].values()
+    (file,) = {assembly / asset["source"]["path"] for asset in assets} & {*assembly.glob("*.zip")}
     return file
+
+
+def includes_guard(zipped: Path) -> bool:
+    return "quorumshift_guard/loop.py" in zipfile.ZipFile(zipped).namelist()
 
 
 @pytest.fixture(scope="module")
@@ -95,11 +108,14 @@ def run_from_zip(unzipped: Path, code: str, allowed=(), settings=SETTINGS) -> No
 
 
 @pytest.mark.extended
-def test_every_handler_imports_from_the_zip_and_loads_no_library(unzipped: Path) -> None:
+@in_both_modes
+def test_every_handler_imports_from_the_zip_and_loads_no_library(zipped, unzipped) -> None:
     """An engine's own handlers may load botocore with its adapters; Lambda's runtime has it."""
-    usual = {get_handler_module(name) for name in HANDLERS.values()} & HANDLERS.keys()
-    for modules, allowed in ((usual, ()), (HANDLERS.keys() - usual, BOTOCORE)):
-        run_from_zip(unzipped, "\n".join(f"from {one} import handler" for one in modules), allowed)
+    handlers = HANDLERS if includes_guard(zipped) else PIPELINE_HANDLERS
+    usual = {get_handler_module(name) for name in handlers.values()} & handlers.keys()
+    for modules, allowed in ((usual, ()), (handlers.keys() - usual, BOTOCORE)):
+        imports = (f"from {name_deployed_module(module)} import handler" for module in modules)
+        run_from_zip(unzipped, "\n".join(imports), allowed)
 
 
 @pytest.mark.extended
@@ -135,6 +151,7 @@ client("sns").meta
     run_from_zip(unzipped, code, (*BOTOCORE, *layer), settings)
 
 
+@in_both_modes
 def test_zip_is_small_and_import_linter_bars_handlers_from_the_omitted_packages(
     zipped: Path,
 ) -> None:
@@ -143,6 +160,7 @@ def test_zip_is_small_and_import_linter_bars_handlers_from_the_omitted_packages(
     lacking = {f"quorumshift.{name}" for name in NOT_FOR_LAMBDA}
     inside = {".".join(name.split("/")[:2]) for name in zipfile.ZipFile(zipped).namelist()}
     assert not inside & lacking
+    assert not inside & {f"quorumshift_guard.{name}" for name in (*NOT_FOR_LAMBDA, "infra")}
     parts = ("/doctor.py", "/cdk.py")
     assert not [name for name in zipfile.ZipFile(zipped).namelist() if name.endswith(parts)]
     project = tomllib.loads((ROOT / "scripts/imports.toml").read_text("utf-8"))
@@ -153,6 +171,7 @@ def test_zip_is_small_and_import_linter_bars_handlers_from_the_omitted_packages(
     )
 
 
+@in_both_modes
 def test_no_module_in_the_zip_has_a_top_level_import_of_an_omitted_module(zipped: Path) -> None:
     sources = read_sources(zipped)
     names, source = sources.keys(), "".join(sources.values())
@@ -162,13 +181,18 @@ def test_no_module_in_the_zip_has_a_top_level_import_of_an_omitted_module(zipped
 
 
 def test_a_pipelines_zip_has_none_of_the_guards_modules(zipped: Path) -> None:
-    left_out = bundle.list_lambda_sources(ROOT, with_guard=True).keys() - read_sources(zipped)
-    assert {"quorumshift_guard/loop.py", "tasks/rolling/observe.py"} <= left_out
     prefixes = ("quorumshift_guard/", "tasks/rolling/")
     assert not [name for name in read_sources(zipped) if name.startswith(prefixes)]
 
 
+@pytest.mark.guard
+@pytest.mark.parametrize("zipped", [ROLLING], ids=["guard"], indirect=True)
+def test_a_guards_zip_has_its_modules_and_handlers(zipped: Path) -> None:
+    assert {"quorumshift_guard/loop.py", "tasks/rolling/observe.py"} <= read_sources(zipped).keys()
+
+
 @pytest.mark.extended
+@in_both_modes
 def test_zip_is_identical_with_another_umask_time_zone_and_hash_seed(
     zipped: Path, tmp_path: Path
 ) -> None:
@@ -178,7 +202,8 @@ def test_zip_is_identical_with_another_umask_time_zone_and_hash_seed(
             "-c",
             "import os, sys; os.umask(0o077); sys.path.insert(0, sys.argv[1])\n"
             "from pathlib import Path; from infra.packaging.packages import write_code_zip\n"
-            "write_code_zip(Path(sys.argv[1]), Path('again.zip'), with_guard=True)",
+            "write_code_zip(Path(sys.argv[1]), Path('again.zip'), "
+            f"with_guard={includes_guard(zipped)})",
             str(ROOT),
         ],
         cwd=tmp_path,

@@ -13,7 +13,7 @@ import pytest
 from awsstage.testing.isolation import NO_ACCOUNT
 from infra.packaging.packages import write_code_zip
 from quorumshift.names import PING
-from tests.handlers import HANDLERS
+from tests.handlers import HANDLERS, PIPELINE_HANDLERS, name_deployed_module
 from tests.synthesized import ROOT
 
 pytestmark = pytest.mark.seam("lambda")
@@ -47,11 +47,18 @@ class RuntimeApi(BaseHTTPRequestHandler):
 
 @pytest.fixture(scope="module")
 def sandbox(tmp_path_factory):
-    """A folder with the equivalents of Lambda's ``/var/task`` and ``/var/runtime``."""
-    folder = tmp_path_factory.mktemp("lambda")
-    with zipfile.ZipFile(
-        write_code_zip(ROOT, folder / "functions.zip", with_guard=True).file
-    ) as archive:
+    return create_sandbox(tmp_path_factory.mktemp("lambda"), with_guard=False)
+
+
+@pytest.fixture(scope="module")
+def guard_sandbox(tmp_path_factory):
+    return create_sandbox(tmp_path_factory.mktemp("lambda"), with_guard=True)
+
+
+def create_sandbox(folder, *, with_guard):
+    """Give a folder the equivalents of Lambda's ``/var/task`` and ``/var/runtime``."""
+    code = write_code_zip(ROOT, folder / "functions.zip", with_guard=with_guard)
+    with zipfile.ZipFile(code.file) as archive:
         archive.extractall(folder / "task")
     (folder / "runtime").mkdir()
     for library in map(importlib.metadata.distribution, RUNTIME_LIBRARIES):
@@ -83,9 +90,15 @@ def invoke(sandbox, module):
         return api.result
 
 
-@pytest.mark.parametrize("module", sorted(HANDLERS))
+@pytest.mark.parametrize("module", sorted(PIPELINE_HANDLERS))
 def test_every_handler_loads_from_the_zip_and_answers_a_ping(sandbox, module):
     assert invoke(sandbox, module) == ("invocation/1/response", {})
+
+
+@pytest.mark.guard
+@pytest.mark.parametrize("module", sorted(HANDLERS.keys() - PIPELINE_HANDLERS.keys()))
+def test_every_handler_of_the_guard_loads_from_its_zip_and_answers_a_ping(guard_sandbox, module):
+    assert invoke(guard_sandbox, name_deployed_module(module)) == ("invocation/1/response", {})
 
 
 @pytest.mark.parametrize("missing", ["quorumshift.cli", "infra", "rich"])
