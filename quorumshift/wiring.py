@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.slack import SlackNotifier
     from quorumshift.config.checks import OwnCheck
     from quorumshift.config.settings import Settings
+    from quorumshift.domain.cluster.launchers import Launchers
     from quorumshift.domain.cluster.observation import ClusterObservation
     from quorumshift.domain.cluster.policy import Capabilities, Policy
     from quorumshift.domain.deployment.progress import Deployment
@@ -42,7 +43,6 @@ if TYPE_CHECKING:
     from quorumshift.domain.deployment.stop_records import StopRequest
     from quorumshift.domain.maintenance.plan import DuePlan
     from quorumshift.domain.messages.outcome import Messages
-    from quorumshift.domain.recovery.launchers import Launchers
     from quorumshift.domain.snapshots.occasions import CompletedRestore
     from quorumshift.domain.upgrades import IrreversibleUpgrades
     from quorumshift.engines.blue_green import BlueGreen, HandoverPorts
@@ -70,6 +70,9 @@ if TYPE_CHECKING:
     from quorumshift.servers.base import ServerKind
     from quorumshift.usecases.backups.backup_test import BackupTest
     from quorumshift.usecases.backups.snapshots import SnapshotSaver
+    from quorumshift.usecases.cluster.alerts import Alerter
+    from quorumshift.usecases.cluster.bootstrap import Bootstrapper
+    from quorumshift.usecases.cluster.cluster_warnings import ClusterWarnings
     from quorumshift.usecases.cluster.handover import Handover
     from quorumshift.usecases.cluster.observer import Observer
     from quorumshift.usecases.cluster.vote_locks import VoteLocks
@@ -91,10 +94,8 @@ if TYPE_CHECKING:
     from quorumshift.usecases.recovery.recover import QuorumRecovery
     from quorumshift.usecases.recovery.recovery_lock import RecoveryLock
     from quorumshift.usecases.recovery.restore_checks import RestoreChecks
-    from quorumshift.usecases.repairs.bootstrap import Bootstrapper
-    from quorumshift.usecases.repairs.cluster_warnings import ClusterWarnings
     from quorumshift.usecases.repairs.maintenance import Maintainer
-    from quorumshift.usecases.repairs.periodic import Alerter, PeriodicReconciler
+    from quorumshift.usecases.repairs.periodic import PeriodicReconciler
     from quorumshift.usecases.repairs.reconcile import NodeReplacer, Reconciler
     from quorumshift.usecases.repairs.route_repair import RouteRepair
 
@@ -307,7 +308,7 @@ class Wiring:
 
     @cached_property
     def alerter(self) -> Alerter:
-        from quorumshift.usecases.repairs.periodic import Alerter
+        from quorumshift.usecases.cluster.alerts import Alerter
 
         return Alerter(self.messages.service, self.notifier, self.sent)
 
@@ -711,9 +712,9 @@ class Wiring:
         if not settings.bootstrap_port:
             return None
         from quorumshift.adapters.aws.bootstrap_table import BootstrapTable
-        from quorumshift.adapters.control_port import BootstrapPort
+        from quorumshift.adapters.bootstrap_port import BootstrapPort
         from quorumshift.config.settings import bootstrap_table
-        from quorumshift.usecases.repairs.bootstrap import Bootstrapper
+        from quorumshift.usecases.cluster.bootstrap import Bootstrapper
 
         return Bootstrapper(
             service=self.messages.service,
@@ -785,7 +786,7 @@ class Wiring:
 
     @property
     def warnings(self) -> ClusterWarnings:
-        from quorumshift.usecases.repairs.cluster_warnings import ClusterWarnings
+        from quorumshift.usecases.cluster.cluster_warnings import ClusterWarnings
 
         certificates = None
         if self.access.speaks_tls:

@@ -1,87 +1,27 @@
-"""Calls a task's ports for bootstrap and recovery (docs/guides/recovery.md)."""
+"""Calls a task's recovery port (docs/guides/recovery.md)."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from quorumshift.adapters.access import Access
 from quorumshift.adapters.connection import PLAIN, CallFailed, Security, TimedOut, in_parallel
 from quorumshift.adapters.http import SUCCESS, Upload, post
+from quorumshift.domain.cluster.launchers import Launcher, Launchers
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.domain.reconciler.bootstrap import BootstrapRecord, Statuses, TaskStatus
-from quorumshift.domain.recovery.launchers import Launcher, Launchers
-from quorumshift.domain.serialization import to_json
 from quorumshift.domain.snapshots.memory import TIMEOUT_ADVICE
 from quorumshift.domain.snapshots.restore_test import Checksums, parse_checksums
 from quorumshift.domain.version_numbers import parse_version
 from quorumshift.ports.raft import CutOffs
 
-_TIMEOUT_SECONDS = 5.0
+TIMEOUT_SECONDS = 5.0
 _RESTART_SECONDS = 60.0
-_MAX_NODE_ID_LENGTH = 200
 
 
-def _load_security(access: Access | None) -> Security:
+def load_security(access: Access | None) -> Security:
+    """Return the current TLS settings of ``access``, or plain HTTP without it."""
     if access is None:
         return PLAIN
     access.refresh()
     return access.security
-
-
-class BootstrapPort:
-    """Implements ``ports.BootstrapTasks``. ``port``: the same on every task. With ``access``, the
-    calls use its TLS. A launcher that is too old to secure a cluster then can't start one."""
-
-    def __init__(self, port: int, access: Access | None = None) -> None:
-        self._port = port
-        self._access = access
-
-    def statuses(self, addresses: Sequence[str]) -> Statuses:
-        """Query all tasks in parallel. A task without a valid response has the status ``None``."""
-        security = _load_security(self._access)
-        statuses = in_parallel(lambda address: self._fetch_status(address, security), addresses)
-        return dict(zip(addresses, statuses, strict=True))
-
-    def send(self, record: BootstrapRecord, addresses: Sequence[str]) -> Sequence[str]:
-        """Send the bootstrap record to all tasks in parallel, and return a message for each
-        failure."""
-        body = {"cluster": record.cluster, "nodes": to_json(record.nodes)}
-        security = _load_security(self._access)
-
-        def refusal(address: str) -> str:
-            try:
-                response = post(address, self._port, "/bootstrap", body, _TIMEOUT_SECONDS, security)
-            except CallFailed as error:
-                return f"{address} did not respond to POST /bootstrap: {error}."
-            if response.status in SUCCESS:
-                return ""
-            return f"{address} rejected the bootstrap request: {response}."
-
-        return list(filter(None, in_parallel(refusal, addresses)))
-
-    def _fetch_status(self, address: str, security: Security) -> TaskStatus | None:
-        """Query a task's bootstrap status, or return ``None`` without a valid response.
-
-        In the response, ``node`` identifies the process, ``data`` means that it has a member's data
-        or has accepted a bootstrap, and the optional ``fresh`` that it has never seen a cluster.
-        """
-        try:
-            response = post(address, self._port, "/member", {}, _TIMEOUT_SECONDS, security)
-        except CallFailed:
-            return None
-        node_id, has_data = response.body.get("node"), response.body.get("data")
-        fresh = response.body.get("fresh", not has_data)
-        if (
-            response.status not in SUCCESS
-            or not isinstance(has_data, bool)
-            or not isinstance(fresh, bool)
-        ):
-            return None
-        if (
-            not isinstance(node_id, str)
-            or not 0 < len(node_id) <= _MAX_NODE_ID_LENGTH
-            or not node_id.isprintable()
-        ):
-            return None
-        return TaskStatus(node_id, has_data, fresh)
 
 
 class RecoveryPort:
@@ -112,7 +52,7 @@ class RecoveryPort:
 
     def _fetch_member(self, address: str) -> Mapping[str, object] | None:
         try:
-            response = post(address, self._port, "/member", {}, _TIMEOUT_SECONDS)
+            response = post(address, self._port, "/member", {}, TIMEOUT_SECONDS)
         except CallFailed:
             return None
         is_valid = response.status in SUCCESS and isinstance(response.body.get("data"), bool)
@@ -140,9 +80,7 @@ class RecoveryPort:
         error_prefix = f"Cannot start {address} from the snapshot"
         if revision := self._find_used_revision():
             try:  # a launcher that responds with 404 uses a clock that is above it
-                post(
-                    address, self._port, "/used-revision", {"revision": revision}, _TIMEOUT_SECONDS
-                )
+                post(address, self._port, "/used-revision", {"revision": revision}, TIMEOUT_SECONDS)
             except CallFailed as error:
                 raise Transient(f"{error_prefix}: {error}") from None
         if self._cut_offs:
@@ -174,7 +112,7 @@ class RecoveryPort:
     ) -> None:
         """Send the request once: without a reply it may still have been received."""
         try:
-            response = post(address, self._port, path, body, seconds, _load_security(self._access))
+            response = post(address, self._port, path, body, seconds, load_security(self._access))
         except CallFailed as error:
             is_slow_upload = isinstance(body, Upload) and isinstance(error, TimedOut)
             advice = f". {TIMEOUT_ADVICE}" if is_slow_upload else ""

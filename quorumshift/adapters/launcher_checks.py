@@ -18,7 +18,7 @@ from quorumshift.adapters.connection import (
     in_parallel,
 )
 from quorumshift.adapters.http import JsonResponse, post
-from quorumshift.domain.recovery.launchers import REBUILD_ADVICE
+from quorumshift.domain.cluster.launchers import REBUILD_ADVICE
 
 _TIMEOUT_SECONDS = 6.0
 _QUICK_SECONDS = 1.0

@@ -4,7 +4,7 @@ from quorumshift.doctor.checks import Checklist, PendingStacks, because, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.doctor.raft import read_observation
-from quorumshift.domain.recovery.launchers import REBUILD_ADVICE, Launchers, describe_outdated
+from quorumshift.domain.cluster.launchers import REBUILD_ADVICE, Launchers, describe_outdated
 from quorumshift.domain.text import and_list
 
 _CHECK = "launcher"

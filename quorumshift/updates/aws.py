@@ -8,8 +8,8 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws import functions, listener_guard
-from quorumshift.adapters.aws.client import aws_error_code
+from quorumshift.adapters.aws import listener_guard
+from quorumshift.adapters.aws.client import aws_error_code, parse_function_error
 from quorumshift.adapters.aws.ecs.reader import describe_definition, find_service
 from quorumshift.adapters.aws.load_balancer import (
     TargetGroup,
@@ -159,7 +159,7 @@ class AwsRunningService:
             raise
         response = json.loads(result["Payload"].read())
         if result.get("FunctionError"):
-            _, message = functions.parse_function_error(response)
+            _, message = parse_function_error(response)
             raise ObservationFailed(f"{function} failed ({message[:400]})")
         return dict(response)
 

@@ -22,7 +22,7 @@ from quorumshift.domain.cluster.observation import (
     Node,
     RaftRole,
 )
-from quorumshift.usecases.repairs.cluster_warnings import ClusterWarnings
+from quorumshift.usecases.cluster.cluster_warnings import ClusterWarnings
 
 
 def create_ca(days=None):

@@ -6,10 +6,10 @@ it has never seen a cluster, and defaults to the opposite of ``data``.
 
 import pytest
 
-from quorumshift.adapters import control_port as bootstrap_port
+from quorumshift.adapters import bootstrap_port, control_port
 from quorumshift.adapters.http import JsonResponse
+from quorumshift.domain.cluster.launchers import Launcher
 from quorumshift.domain.reconciler.bootstrap import TaskStatus
-from quorumshift.domain.recovery.launchers import Launcher
 
 
 @pytest.mark.parametrize(
@@ -49,5 +49,5 @@ def test_valid_task_status_is_parsed_and_invalid_status_becomes_none(
     ],
 )
 def test_a_launcher_without_a_valid_version_is_an_old_one(monkeypatch, status, body, expected):
-    monkeypatch.setattr(bootstrap_port, "post", lambda *_: JsonResponse(status, body))
-    assert bootstrap_port.RecoveryPort(2381).fetch_launchers(["a"]) == {"a": expected}
+    monkeypatch.setattr(control_port, "post", lambda *_: JsonResponse(status, body))
+    assert control_port.RecoveryPort(2381).fetch_launchers(["a"]) == {"a": expected}

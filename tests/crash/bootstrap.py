@@ -250,7 +250,7 @@ class BootstrapWorld(World):
 
     def run(self) -> tuple[str, ...]:
         """Run the schedule, and return a description of each invariant violation."""
-        adapter = "quorumshift.adapters.control_port"
+        adapter = "quorumshift.adapters.bootstrap_port"
         with (
             self._wired(),
             mock.patch(f"{adapter}.post", self._post),

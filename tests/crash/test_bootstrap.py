@@ -11,7 +11,7 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.reconciler import bootstrap as rules
-from quorumshift.usecases.repairs import bootstrap as usecase
+from quorumshift.usecases.cluster import bootstrap as usecase
 from tests.crash.bootstrap import (
     KINDS,
     RECOVERED,

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.recovery.launchers import Launcher
+from quorumshift.domain.cluster.launchers import Launcher
 from quorumshift.wiring import Wiring
 from tests.crash.scripted import BLUE, GREEN, IMAGE, Scripted
 

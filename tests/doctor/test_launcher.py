@@ -6,7 +6,7 @@ import pytest
 
 from quorumshift.doctor.checks import CheckState, QueryResult
 from quorumshift.doctor.diagnose import diagnose_group, find_pending_stacks
-from quorumshift.domain.recovery.launchers import Launcher
+from quorumshift.domain.cluster.launchers import Launcher
 from quorumshift.domain.releases import VERSION
 from quorumshift.domain.version_numbers import parse_version
 from tests.doctor.accounts import EXPECTED, build_expected, fit

@@ -30,9 +30,9 @@ from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.registry import server_kind
 from quorumshift.report.render.recovery import format_recovery_page
 from quorumshift.usecases.backups.snapshots import SnapshotSaver
+from quorumshift.usecases.cluster.alerts import Alerter
+from quorumshift.usecases.cluster.cluster_warnings import ClusterWarnings
 from quorumshift.usecases.recovery.recover import QuorumRecovery
-from quorumshift.usecases.repairs.cluster_warnings import ClusterWarnings
-from quorumshift.usecases.repairs.periodic import Alerter
 from tasks import keep
 from tests.domain.cluster_builder import cluster
 from tests.usecases.backups.test_missing_checksums import verify

@@ -4,8 +4,8 @@ functions' real adapters. The restores' keys are those of restore/test_overwrite
 import pytest
 
 from quorumshift import starter
+from quorumshift.adapters.bootstrap_port import BootstrapPort
 from quorumshift.adapters.connection import CallFailed
-from quorumshift.adapters.control_port import BootstrapPort
 from quorumshift.adapters.http import post
 from quorumshift.domain.cluster.health import Decision, assess_health
 from quorumshift.domain.cluster.replica_consistency import Agreement

@@ -13,6 +13,7 @@ from quorumshift.adapters.access import NodeCredentials
 from quorumshift.cli.documents import DOCUMENTS
 from quorumshift.cli.json_schema import build_schema
 from quorumshift.config.checks import OwnCheck
+from quorumshift.domain.cluster.launchers import Launcher
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.existing_service import ExistingService
@@ -23,7 +24,6 @@ from quorumshift.domain.handover.memory import Iteration, StepResult
 from quorumshift.domain.maintenance.notices import Retirement
 from quorumshift.domain.messages.outcome import Outcome
 from quorumshift.domain.reconciler.bootstrap import BootstrapRecord
-from quorumshift.domain.recovery.launchers import Launcher
 from quorumshift.domain.request.request import Request
 from quorumshift.domain.serialization import key_of, stored_fields
 from quorumshift.domain.snapshots.occasions import CompletedRestore, RestoreChoice

@@ -15,11 +15,9 @@ from botocore.exceptions import ClientError
 
 from quorumshift.cli.service import Service
 from quorumshift.domain.cluster.state import parse_cluster_state
+from quorumshift.domain.deployment.rollback import WATCHDOG_GRACE_SECONDS
 from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
-from quorumshift.domain.reconciler.periodic import (
-    RECONCILER_INTERVAL_SECONDS,
-    WATCHDOG_GRACE_SECONDS,
-)
+from quorumshift.domain.reconciler.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.report.read.status import read_cluster
 from quorumshift.report.render.status import format_status_page
 from quorumshift_rehearsal.samples import ETCD

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 from guard_tests.contexts import build_reconciler_context
 from guard_tests.observations import build_observation
 from quorumshift.domain.errors import Transient
-from quorumshift.usecases.repairs.bootstrap import Bootstrapper
+from quorumshift.usecases.cluster.bootstrap import Bootstrapper
 from quorumshift_guard.aws.action_log import COMMAND_LOGGER, ActionLog
 from quorumshift_guard.aws.store import Store
 from quorumshift_guard.decisions.duties.reconciler import share_observation

@@ -9,10 +9,10 @@ if TYPE_CHECKING:
     from quorumshift.ports.deployments import AlarmReader, ExecutionSequence
     from quorumshift.ports.system import Topic
     from quorumshift.usecases.backups.snapshots import SnapshotSaver
+    from quorumshift.usecases.cluster.bootstrap import Bootstrapper
     from quorumshift.usecases.cluster.handover import Handover
     from quorumshift.usecases.cluster.observer import Observer
     from quorumshift.usecases.deployment.custom_checks import CustomCheckRunner
-    from quorumshift.usecases.repairs.bootstrap import Bootstrapper
     from quorumshift.usecases.repairs.maintenance import Maintainer
     from quorumshift.usecases.repairs.reconcile import NodeReplacer
 

@@ -8,8 +8,7 @@ from typing import Any
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from quorumshift.adapters.aws.client import aws_error_code, paginate
-from quorumshift.adapters.aws.functions import parse_function_error
+from quorumshift.adapters.aws.client import aws_error_code, paginate, parse_function_error
 from quorumshift.domain.deployment.analysis import Metric, Series
 from quorumshift.domain.deployment.checks import Answer, parse_function_response, shorten_reason
 from quorumshift.domain.errors import Transient

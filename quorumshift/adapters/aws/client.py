@@ -337,3 +337,9 @@ def chunks(items: Sequence[str], size: int) -> Iterator[list[str]]:
     """Split ``items`` into lists of at most ``size``."""
     for start in range(0, len(items), size):
         yield list(items[start : start + size])
+
+
+def parse_function_error(response: Any) -> tuple[str, str]:
+    """Return the name and the text of the error in a function's response, without the traceback."""
+    fields = response if isinstance(response, dict) else {}
+    return fields.get("errorType") or "unknown error", fields.get("errorMessage") or str(response)

@@ -10,8 +10,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import aws_error_message
-from quorumshift.adapters.aws.functions import parse_function_error
+from quorumshift.adapters.aws.client import aws_error_message, parse_function_error
 from quorumshift.domain.cluster.observation import quorum
 from quorumshift.domain.cluster.state import parse_cluster_state
 from quorumshift.domain.errors import Transient

@@ -24,6 +24,9 @@ STUCK_ROLLBACK_ADVICE = (
     "Once two old tasks are healthy, you can deploy a fix with --replace and --allow-degraded. For "
     "the steps, run `quorumshift manual blue-green/runbook#a-rollback-is-stuck`"
 )
+WATCHDOG_GRACE_SECONDS = 120.0
+"""How long an ended execution is left to the watchdog, which can resume a stopped execution and
+report more details."""
 
 
 class RollbackDecision(StrEnum):

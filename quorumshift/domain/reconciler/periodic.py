@@ -38,9 +38,6 @@ RECONCILER_INTERVAL_SECONDS = 600
 RENEW_BELOW = 0.75
 """A lock is renewed when less than this fraction of its duration is left. At least half is then
 left even just before the next run, to outlast an outage in which it can't be renewed."""
-WATCHDOG_GRACE_SECONDS = 120.0
-"""How long an ended execution is left to the watchdog, which can resume a stopped execution and
-report more details."""
 
 
 class PeriodicAction(StrEnum):
@@ -333,9 +330,3 @@ def _choose_membership_actions(
     )
     # Members on leftover tasks are dealt with even if ``raft.reconcile`` is off.
     return [PeriodicAction.RECONCILE] if policy.reconcile or has_running_non_blue else []
-
-
-def has_leftover_members_or_locks(cluster: ClusterObservation, policy: Policy) -> bool:
-    """Whether a failed deployment that no execution tracks has left members outside blue, or
-    unneeded locks."""
-    return bool(list_non_blue_members(cluster) or list_unneeded_locks(cluster, policy))

@@ -16,10 +16,9 @@ from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.approval import has_blue_failed
 from quorumshift.domain.deployment.empty_start import list_old_members
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
-from quorumshift.domain.deployment.rollback import list_non_blue_members
+from quorumshift.domain.deployment.rollback import WATCHDOG_GRACE_SECONDS, list_non_blue_members
 from quorumshift.domain.deployment.strategy import RECONCILE, VOTE_RETURN_STAGES
 from quorumshift.domain.handover.steps import RETURNED
-from quorumshift.domain.reconciler.periodic import WATCHDOG_GRACE_SECONDS
 from quorumshift.engines.ecs.hook_call import HookCall, HookReply, HookStatus
 from quorumshift.ports.deployments import AlarmReader, DeploymentReader, Handovers
 from quorumshift.ports.system import Clock

@@ -20,8 +20,8 @@ from quorumshift.domain.deployment.rollback import (
 )
 from quorumshift.domain.deployment.serving import Serving, summarize_serving
 from quorumshift.domain.errors import ClusterUnsafe, TrafficAstray
+from quorumshift.domain.handover.leftovers import has_leftover_members_or_locks
 from quorumshift.domain.handover.locks import list_locked_nodes, list_unneeded_locks
-from quorumshift.domain.reconciler.periodic import has_leftover_members_or_locks
 from quorumshift.ports.deployments import Deployments
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import AutoScaling, Builds, TaskDiscovery

@@ -14,13 +14,13 @@ from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.credentials import MANUAL as CREDENTIALS_MANUAL
 from quorumshift.domain.cluster.degraded import accepts_full_database
 from quorumshift.domain.cluster.health import Decision, assess_health, evaluate_health
+from quorumshift.domain.cluster.launchers import Launchers
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.server_problems import why_old_leader_refuses
 from quorumshift.domain.deployment.checks import are_checks_due
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import ChangeRefused
-from quorumshift.domain.recovery.launchers import Launchers
 from quorumshift.domain.serialization import to_json
 from quorumshift.domain.snapshots.restore_test import UNCHECKED
 from quorumshift.domain.upgrades import (

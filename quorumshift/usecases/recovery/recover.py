@@ -45,10 +45,10 @@ from quorumshift.ports.deployments import Deployments
 from quorumshift.ports.raft import CutOffs, MemberRestart, SnapshotStore, SupervisedRestart
 from quorumshift.ports.system import Clock
 from quorumshift.usecases.backups.snapshots import SnapshotSaver
+from quorumshift.usecases.cluster.bootstrap import Bootstrapper
 from quorumshift.usecases.cluster.observer import PAUSE, Observer, retry_until
 from quorumshift.usecases.recovery.overwriter import Overwriter, RestoreFailed
 from quorumshift.usecases.recovery.restore_checks import RestoreChecks
-from quorumshift.usecases.repairs.bootstrap import Bootstrapper
 from quorumshift.usecases.repairs.reconcile import Reconciler
 
 _AFTER_RESTORE_SECONDS = 30.0

@@ -5,14 +5,14 @@ import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
-from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.errors import SnapshotFailed, Transient
-from quorumshift.domain.recovery.launchers import (
+from quorumshift.domain.cluster.launchers import (
     REBUILD_ADVICE,
     Launchers,
     describe_outdated,
     why_cannot_overwrite,
 )
+from quorumshift.domain.cluster.observation import ClusterObservation
+from quorumshift.domain.errors import SnapshotFailed, Transient
 from quorumshift.domain.recovery.overwrite import refuse_overwrite
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision, RecoveryPlan
 from quorumshift.domain.snapshots.integrity import is_intact

@@ -34,7 +34,7 @@ from quorumshift.usecases.cluster.handover import Handover
 from quorumshift.usecases.deployment.hooks import HookInvocation
 
 if TYPE_CHECKING:
-    from quorumshift.usecases.repairs.bootstrap import Bootstrapper
+    from quorumshift.usecases.cluster.bootstrap import Bootstrapper
 
 
 @dataclass(frozen=True, slots=True)

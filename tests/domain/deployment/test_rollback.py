@@ -32,7 +32,7 @@ from quorumshift.domain.deployment.rollback import (
     list_handover_names,
     list_non_blue_members,
 )
-from quorumshift.domain.reconciler.periodic import has_leftover_members_or_locks
+from quorumshift.domain.handover.leftovers import has_leftover_members_or_locks
 from tests.domain.cluster_builder import cluster
 from tests.domain.strategies import fleet
 

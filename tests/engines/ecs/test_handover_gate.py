@@ -17,9 +17,8 @@ import pytest
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import Alarm, DeploymentStatus
-from quorumshift.domain.deployment.rollback import ReverseHandovers
+from quorumshift.domain.deployment.rollback import WATCHDOG_GRACE_SECONDS, ReverseHandovers
 from quorumshift.domain.handover.steps import HandoverInput, awaits_answer
-from quorumshift.domain.reconciler.periodic import WATCHDOG_GRACE_SECONDS
 from quorumshift.engines.ecs.handover_gate import HandoverGate
 from quorumshift.engines.ecs.hook_call import HookCall, HookReply, HookStatus
 from quorumshift.usecases.cluster.observer import Observer

@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 
 from quorumshift.adapters.connection import NotSent
 from quorumshift.adapters.http import JsonResponse
+from quorumshift.domain.cluster.launchers import Launcher
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.domain.recovery.launchers import Launcher
 from quorumshift.domain.releases import VERSION
 from quorumshift.domain.version_numbers import parse_version
 from quorumshift.servers.etcd.client import EtcdClient

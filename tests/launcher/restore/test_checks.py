@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
+from quorumshift.domain.cluster.launchers import Launcher
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed
-from quorumshift.domain.recovery.launchers import Launcher
 from quorumshift.domain.snapshots.retention import parse_saved_at
 from quorumshift.servers.etcd.control import EtcdRaft
 from tests.launcher.restore.bench import AFTER, BEFORE, GOOD, LAMBDA_SECONDS, Killed

@@ -6,8 +6,8 @@ import signal
 
 import pytest
 
+from quorumshift.domain.cluster.launchers import Launcher
 from quorumshift.domain.errors import ChangeRefused
-from quorumshift.domain.recovery.launchers import Launcher
 from quorumshift.domain.releases import VERSION
 from quorumshift.domain.version_numbers import parse_version
 from quorumshift.servers.etcd.snapshot_file import read_storage_version

@@ -15,7 +15,7 @@ import tomli_w
 from awsstage.cloudformation.provision import provision
 from awsstage.core.world import ACCOUNT, REGION, World
 from quorumshift.adapters.aws.ecs.service import describe
-from quorumshift.adapters.control_port import BootstrapPort
+from quorumshift.adapters.bootstrap_port import BootstrapPort
 from quorumshift.adapters.http import post
 from quorumshift.config import load
 from quorumshift_rehearsal import run

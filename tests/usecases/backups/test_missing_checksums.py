@@ -14,10 +14,10 @@ from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.maintenance.plan import Circumstances, Placement, plan_due_replacements
 from quorumshift.domain.rules import Rule
 from quorumshift.registry import server_kind
+from quorumshift.usecases.cluster.alerts import Alerter
+from quorumshift.usecases.cluster.cluster_warnings import ClusterWarnings
 from quorumshift.usecases.cluster.observer import HealthCheck
 from quorumshift.usecases.deployment.verify_raft import RaftVerifier
-from quorumshift.usecases.repairs.cluster_warnings import ClusterWarnings
-from quorumshift.usecases.repairs.periodic import Alerter
 from tasks import keep
 from tests.domain.cluster_builder import cluster
 
