@@ -4,6 +4,7 @@ from typing import Any
 
 from quorumshift.domain.execution_state import Claim, DeployState
 from quorumshift.domain.serialization import to_json
+from quorumshift.wiring.deployment import DeploymentWiring
 from tasks.wiring import answers_ping, wiring
 
 
@@ -17,4 +18,4 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     if "skipped" in event:
         return dict(to_json(Claim()))
-    return dict(to_json(wiring().ownership.claim(DeployState.read(event))))
+    return dict(to_json(wiring().job(DeploymentWiring).ownership.claim(DeployState.read(event))))

@@ -10,6 +10,8 @@ from quorumshift.domain.handover.steps import HandoverInput, awaits_answer
 from quorumshift.logs import logger
 from quorumshift.usecases.cluster.plan import Conclusion, build_hook_failure, conclude_handover
 from quorumshift.usecases.deployment.hooks import HookInvocation, send_result
+from quorumshift.wiring.cluster import ClusterWiring
+from quorumshift.wiring.deployment import DeploymentWiring
 from tasks.wiring import answers_ping, evidence, hook_answers, retry_budget, wiring
 
 
@@ -31,7 +33,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     if not deployment:
         _finish_reconciliation(state, conclusion)
     elif conclusion.votes_are_on_blue and (state.observation.stopped or not hook):
-        why_still_locked = wiring().finalizer.give_back_locks(deployment)
+        why_still_locked = wiring().job(DeploymentWiring).finalizer.give_back_locks(deployment)
         logger.info(why_still_locked or "Released the locks")
     return {
         "answered": bool(hook),
@@ -44,8 +46,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 def _finish_reconciliation(state: HandoverState, conclusion: Conclusion) -> None:
     """End a handover between deployments: release unneeded locks, or alert if it failed."""
     if conclusion.votes_are_on_blue:
-        wiring().finalizer.give_back_locks(None)
+        wiring().job(DeploymentWiring).finalizer.give_back_locks(None)
         return
     observation = state.read_optional_section(ClusterState, "observation")
     cluster = observation.cluster if observation else None
-    wiring().alerter.report_unreconciled(cluster, conclusion.reason, state.plan.bad_copy)
+    alerter = wiring().job(ClusterWiring).alerter
+    alerter.report_unreconciled(cluster, conclusion.reason, state.plan.bad_copy)

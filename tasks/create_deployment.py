@@ -7,6 +7,7 @@ from quorumshift.domain.deployment.metadata import build_metadata
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import to_json
 from quorumshift.usecases.deployment.required_safeguards import may_roll_back
+from quorumshift.wiring.deployment import DeploymentWiring
 from tasks.wiring import answers_ping, wiring
 
 
@@ -19,9 +20,10 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     Scaling is suspended after the start, so that a refused start leaves nothing behind.
     """
     app = wiring()
+    deploying = app.job(DeploymentWiring)
     state = DeployState.read(event)
     request, execution = state.request, state.execution
-    app.preflight.wait_for_handovers(
+    deploying.preflight.wait_for_handovers(
         execution.id, execution.start_time, supersedes=state.supersedes_handover
     )
     revision, approval = state.revision, request.approval
@@ -44,8 +46,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     )
     # Without a cluster, a gradual shift would only prolong the outage.
     shift = app.blue_green.all_at_once if state.starts_empty else request.deployment_config
-    app.ownership.begin_creation(state)
-    started = app.starter.start(
+    deploying.ownership.begin_creation(state)
+    started = deploying.starter.start(
         revision.new,
         shift,
         request.description,
@@ -54,5 +56,5 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         ignore_alarms=request.ignore_alarms or state.starts_empty,
     )
     suspended = app.scaling.suspend(started.id)
-    app.ownership.end_creation(state)
+    deploying.ownership.end_creation(state)
     return {**to_json(started), "scalingSuspended": suspended}

@@ -15,6 +15,9 @@ from quorumshift.domain.reconciler.gaps import (
 from quorumshift.domain.serialization import to_json
 from quorumshift.logs import emit_metrics, logger
 from quorumshift.usecases.repairs.periodic import PeriodicResult
+from quorumshift.wiring.backups import BackupWiring
+from quorumshift.wiring.cluster import ClusterWiring
+from quorumshift.wiring.repairs import RepairWiring
 from tasks.wiring import answers_ping, retry_budget, wiring
 
 
@@ -23,13 +26,12 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """Run the periodic reconciler, and return its ``PeriodicResult``. The next run retries any
     failure."""
     app = wiring()
-    result = run_and_report(lambda: app.periodic_reconciler.run(), context)
+    result = run_and_report(lambda: app.job(RepairWiring).periodic_reconciler.run(), context)
     # These come last, so that they can't delay the locks.
     retry_budget(context).call(send_warnings)
     if app.settings.daily_snapshot_days:
-        retry_budget(context).call(
-            lambda: app.backup_log.alert_if_missing(app.messages.service, app.notifier)
-        )
+        log = app.job(BackupWiring).backup_log
+        retry_budget(context).call(lambda: log.alert_if_missing(app.messages.service, app.notifier))
     return result
 
 
@@ -52,7 +54,7 @@ def run_and_report(
         raise
     except Exception as error:
         _emit_gap_count(1)
-        app.alerter.report_gaps([describe_error(error)], app.clock.now())
+        app.job(ClusterWiring).alerter.report_gaps([describe_error(error)], app.clock.now())
         raise
     _emit_gap_count(len(result.gaps))
     if result.messages:
@@ -68,11 +70,12 @@ def run_and_report(
 def send_warnings() -> None:
     """Notify the operator of each of the cluster's warnings when it's due. Raises ``Transient``."""
     app = wiring()
+    cluster = app.job(ClusterWiring)
     day = app.clock.now() // SAME_PROBLEM_SECONDS
-    for warning in app.warnings.find(lambda: app.observer.observe(deployment=None)):
+    for warning in cluster.warnings.find(lambda: app.observer.observe(deployment=None)):
         notice = build_warning_notice(app.messages.service, warning)
         cause = warning.code if warning.is_sent_once else f"{warning.code}-{day:.0f}"
-        app.alerter.notify_once(cause, notice)
+        cluster.alerter.notify_once(cause, notice)
 
 
 def _emit_gap_count(gaps: int) -> None:

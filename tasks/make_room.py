@@ -6,6 +6,7 @@ from quorumshift.domain.deployment.stop_records import build_preemption_record
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import to_json
 from quorumshift.usecases.deployment.make_room import Preemption, Preemptor
+from quorumshift.wiring.deployment import DeploymentWiring
 from tasks.wiring import answers_ping, wiring
 
 
@@ -16,6 +17,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     The result is stored in ``$.room``. Raises ``DeploymentActive`` and ``RollbackFailed``.
     """
     app = wiring()
+    deploying = app.job(DeploymentWiring)
     state = DeployState.read(event)
     previous = state.read_optional_section(Preemption, "room")
     request = state.request
@@ -23,6 +25,6 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         state.execution.name, request.initiator, request.describe()
     )
     preemptor = Preemptor(
-        app.monitor, app.deployments, state.allows_degraded, bool(request.accept_data_loss)
+        deploying.monitor, app.deployments, state.allows_degraded, bool(request.accept_data_loss)
     )
     return dict(to_json(preemptor.poll(previous, state.timing.poll_seconds, stop_record)))

@@ -10,6 +10,7 @@ from quorumshift.domain.reconciler.repair import recommend_repair
 from quorumshift.domain.serialization import to_json
 from quorumshift.logs import logger
 from quorumshift.usecases.retries import find_deployment, send_final_notification
+from quorumshift.wiring.deployment import DeploymentWiring
 from tasks.wiring import answers_ping, wiring
 
 _ERRORS_WITH_ADVICE = ("ClusterUnsafe", "ClusterUnsettled", "RollbackFailed", "TrafficAstray")
@@ -24,6 +25,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     does not fail the state; the cause then says so.
     """
     app = wiring()
+    deploying = app.job(DeploymentWiring)
     state = DeployState.read(event)
     arn, since, deployment_id = state.execution.id, state.execution.start_time, state.deployment.id
     if may_still_be_created(state):
@@ -31,10 +33,10 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
             deployment_id = (
                 find_deployment(app.deployments, app.clock, arn, since, app.clock.now()) or ""
             )
-    cleanup = app.finalizer.after_failure(arn, since, deployment_id)
+    cleanup = deploying.finalizer.after_failure(arn, since, deployment_id)
     cause_describes_traffic = state.failure and state.failure.name == TrafficAstray.__name__
     status_text = (
-        cleanup.standing if cause_describes_traffic else app.traffic_meter.complete(cleanup)
+        cleanup.standing if cause_describes_traffic else deploying.traffic_meter.complete(cleanup)
     )
     fix = _find_fix(state)
     outcome = send_final_notification(
@@ -54,7 +56,7 @@ def _find_fix(state: DeployState) -> str:
         cluster = app.observer.observe(deployment=None)
         if repair := recommend_repair(cluster, app.dialect, app.policy):
             return repair
-        problem = app.routing_check.find_problem(cluster)
+        problem = app.job(DeploymentWiring).routing_check.find_problem(cluster)
     except Exception as error:  # noqa: BLE001 # the failure must be reported even without advice
         logger.warning("Could not look for a fix: %s", error)
         return ""

@@ -28,6 +28,8 @@ from quorumshift.names import (
 )
 from quorumshift.usecases.cluster.handover import apply_rollback_overrides, excuse_accepted_alarms
 from quorumshift.usecases.deployment.client_check import find_failing_voter
+from quorumshift.wiring.cluster import ClusterWiring
+from quorumshift.wiring.deployment import DeploymentWiring
 from tasks.wiring import answers_ping, evidence, wiring
 
 type Query = Callable[[Any], dict[str, Any]]
@@ -97,7 +99,8 @@ def _flag_failing_voter(state: ClusterState, deployment: str) -> ClusterState:
     app = wiring()
     if state.veto or state.stopped or state.allows_degraded:
         return state
-    problem = find_failing_voter(app.task_checks, app.leader_trial, deployment, state.cluster)
+    leader_trial = app.job(DeploymentWiring).leader_trial
+    problem = find_failing_voter(app.task_checks, leader_trial, deployment, state.cluster)
     if not problem:
         return state
     details = app.deployments.describe(deployment)
@@ -123,11 +126,12 @@ def _add_details_for_cli(state: ClusterState, deployment_id: str) -> ClusterStat
     from quorumshift.domain.request.request import KEYS
 
     app = wiring()
+    cluster = app.job(ClusterWiring)
     state = replace(state, release=StackRelease(VERSION, KEYS, OLDEST_SUPPORTED))
-    if not state.cluster.voters and app.bootstrapper:
-        state = replace(state, no_data=app.bootstrapper.finds_no_data(state.cluster))
+    if not state.cluster.voters and cluster.bootstrapper:
+        state = replace(state, no_data=cluster.bootstrapper.finds_no_data(state.cluster))
     if not deployment_id:
-        return replace(state, warnings=app.warnings.find(lambda: state.cluster))
+        return replace(state, warnings=cluster.warnings.find(lambda: state.cluster))
     if app.engine.hooks:
         deployment = app.deployments.describe_briefly(deployment_id)
         if should_have_run_hooks(deployment, state.cluster) and not evidence().read(deployment.id):

@@ -9,6 +9,7 @@ from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.serialization import to_json
 from quorumshift.logs import logger
 from quorumshift.usecases.cluster.plan import find_unknown_member_removal, plan_next_step
+from quorumshift.wiring.deployment import DeploymentWiring
 from tasks.wiring import answers_ping, wiring
 
 if TYPE_CHECKING:
@@ -21,9 +22,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     app = wiring()
     handover_input = HandoverInput.read(event)
     state = HandoverState.read(event)
-    planned = plan_next_step(
-        handover_input, state, app.dialect, app.policy, app.find_unshifted_traffic
-    )
+    find_unshifted_traffic = app.job(DeploymentWiring).find_unshifted_traffic
+    planned = plan_next_step(handover_input, state, app.dialect, app.policy, find_unshifted_traffic)
     service = app.settings.service
     if address := find_unknown_member_removal(state, planned):
         from quorumshift.domain.messages.repairs import build_unknown_member_removal_notice

@@ -4,6 +4,7 @@ from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.request.builds import check_image_ready
+from quorumshift.wiring.deployment import DeploymentWiring
 from tasks.wiring import answers_ping, wiring
 
 
@@ -15,7 +16,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     execution was replaced, and ``NotifyFailed`` then stops the build.
     """
     state = DeployState.read(event)
-    wiring().ownership.check_during_build(state)
+    wiring().job(DeploymentWiring).ownership.check_during_build(state)
     build = wiring().builds.describe(state.build.id)
     waited = state.build.waited + state.timing.build_poll_seconds
     is_built = check_image_ready(build, state.commit, waited, state.timing.build_deadline_seconds)

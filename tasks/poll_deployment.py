@@ -12,6 +12,7 @@ from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import to_json
 from quorumshift.logs import emit_metrics, logger
 from quorumshift.usecases.deployment.poll_deployment import PollIntervals
+from quorumshift.wiring.deployment import DeploymentWiring
 from tasks.wiring import answers_ping, wiring
 
 
@@ -23,10 +24,11 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     voters.
     """
     app = wiring()
+    deploying = app.job(DeploymentWiring)
     state = DeployState.read(event)
     previous = state.read_optional_section(DeploymentObservation, "observation")
     allows_degraded = state.allows_degraded
-    observation = replace(app.monitor, allows_degraded=allows_degraded).poll(
+    observation = replace(deploying.monitor, allows_degraded=allows_degraded).poll(
         state.deployment.id, previous, PollIntervals.from_state(state), state.missed.count
     )
     if observation.aws_error:
@@ -38,5 +40,5 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
             and observation.assessment
             and observation.assessment.decision is DeploymentDecision.WAIT
         ):
-            app.blue_repair.run(state.deployment.id)
+            deploying.blue_repair.run(state.deployment.id)
     return dict(to_json(observation))

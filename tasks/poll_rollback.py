@@ -6,6 +6,7 @@ from typing import Any
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import to_json
 from quorumshift.usecases.deployment.poll_deployment import PollIntervals, RollbackStatus
+from quorumshift.wiring.deployment import DeploymentWiring
 from tasks.wiring import answers_ping, wiring
 
 
@@ -15,7 +16,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 
     Raises ``RollbackFailed`` and ``CannotRollBack``.
     """
-    app = wiring()
+    deploying = wiring().job(DeploymentWiring)
     state = DeployState.read(event)
     intervals = PollIntervals.from_state(state)
     previous = state.read_optional_section(RollbackStatus, "rollback")
@@ -23,5 +24,5 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         intervals = replace(intervals, seconds_saved=intervals.poll_seconds)
     missed = state.missed_of_rollback.count
     return dict(
-        to_json(app.monitor.poll_rollback(state.deployment.id, previous, intervals, missed))
+        to_json(deploying.monitor.poll_rollback(state.deployment.id, previous, intervals, missed))
     )

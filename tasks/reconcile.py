@@ -6,6 +6,8 @@ from quorumshift.domain.maintenance.notices import HEALTH
 from quorumshift.domain.messages.notice import build_unreconciled_notice
 from quorumshift.logs import logger
 from quorumshift.usecases.repairs.reconcile import Reconciler
+from quorumshift.wiring.cluster import ClusterWiring
+from quorumshift.wiring.repairs import RepairWiring
 from tasks.wiring import answers_ping, retry_budget, wiring
 
 
@@ -18,9 +20,11 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     app = wiring()
     if event.get("source") == HEALTH:  # the periodic reconciler acts on it
-        retry_budget(context).call(lambda: app.maintainer.store_retirement_notice(event))
+        repairs = app.job(RepairWiring)
+        retry_budget(context).call(lambda: repairs.maintainer.store_retirement_notice(event))
         return {"started": "", "reason": "Received an AWS Health event."}
-    reconciler = Reconciler(app.handover, app.handovers, app.dialect, app.policy, app.bootstrapper)
+    bootstrapper = app.job(ClusterWiring).bootstrapper
+    reconciler = Reconciler(app.handover, app.handovers, app.dialect, app.policy, bootstrapper)
     result = retry_budget(context).call(reconciler.reconcile)
     if result.needs_alert:
         notification = build_unreconciled_notice(app.settings.service, result.reason)

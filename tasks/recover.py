@@ -19,6 +19,7 @@ from quorumshift.domain.snapshots.occasions import RESTORES_JOURNAL, RestoreChoi
 from quorumshift.logs import logger
 from quorumshift.usecases.recovery.recover import QuorumRecovery
 from quorumshift.usecases.recovery.recovery_lock import RecoveryLock
+from quorumshift.wiring.recovery import RecoveryWiring
 from tasks.wiring import answers_ping, wiring
 
 
@@ -31,7 +32,7 @@ def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
     data of a working cluster, and ``undo`` is the safety snapshot's location. An event with
     ``uninstall`` is for ``QuorumRecovery.stop_writes`` instead.
     """
-    lock = wiring().recovery_lock(owner_table)
+    lock = wiring().job(RecoveryWiring).recovery_lock(owner_table)
     return run_locked(lock, event, context, lambda: run_recovery(build_recovery(), event, context))
 
 
@@ -74,11 +75,12 @@ def run_locked(
 def build_recovery() -> QuorumRecovery:
     """Return the use case, with the journals in which it records restores."""
     app = wiring()
-    if (checks := app.recovery.checks) is None:
-        return app.recovery
+    recovering = app.job(RecoveryWiring)
+    if (checks := recovering.recovery.checks) is None:
+        return recovering.recovery
     choices = app.storage.journal(RestoreChoice, RESTORES_JOURNAL, most=1)
-    checks = replace(checks, choices=choices, completed=app.completed_restores)
-    return replace(app.recovery, checks=checks)
+    checks = replace(checks, choices=choices, completed=recovering.completed_restores)
+    return replace(recovering.recovery, checks=checks)
 
 
 def run_recovery(recovery: QuorumRecovery, event: dict[str, Any], context: Any) -> dict[str, Any]:

@@ -4,6 +4,7 @@ from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import to_json
+from quorumshift.wiring.deployment import DeploymentWiring
 from tasks.wiring import answers_ping, wiring
 
 
@@ -14,4 +15,5 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 
     Raises ``PreDeployFailed``, ``StoppedForAnother`` and ``Transient``.
     """
-    return dict(to_json(wiring().command_steps.start_or_poll(DeployState.read(event))))
+    steps = wiring().job(DeploymentWiring).command_steps
+    return dict(to_json(steps.start_or_poll(DeployState.read(event))))

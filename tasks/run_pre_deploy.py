@@ -3,6 +3,7 @@
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.wiring.deployment import DeploymentWiring
 from tasks.wiring import answers_ping, wiring
 
 
@@ -14,4 +15,4 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     Raises ``PreDeployFailed``, ``DeploymentActive``, ``DeploymentRefused``, ``StoppedForAnother``
     and ``Transient``.
     """
-    return wiring().pre_deploy_steps.run(DeployState.read(event))
+    return wiring().job(DeploymentWiring).pre_deploy_steps.run(DeployState.read(event))

@@ -11,6 +11,7 @@ from quorumshift.domain.identity import Identity
 from quorumshift.domain.snapshots.occasions import FINAL_FOLDER, build_snapshot_key
 from quorumshift.domain.snapshots.retention import DAILY
 from quorumshift.usecases.backups.scheduled_snapshots import BackupRecord, ScheduledSnapshots
+from quorumshift.wiring.backups import BackupWiring
 from tasks.wiring import answers_ping, wiring
 
 CLEANUP_SECONDS = 30
@@ -24,9 +25,10 @@ def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
     A retry saves another snapshot. Raises ``SnapshotFailed`` and ``Transient``.
     """
     app = wiring()
+    backups = app.job(BackupWiring)
     seconds = context.get_remaining_time_in_millis() / 1000 - CLEANUP_SECONDS
     if event.get(DAILY):
-        save_if_due(seconds, app.backup_log, lambda: bool(app.deployments.active()))
+        save_if_due(seconds, backups.backup_log, lambda: bool(app.deployments.active()))
         return {}
     state = DeployState.read(event)
     if state.starts_empty:  # there's nothing to save
@@ -34,7 +36,7 @@ def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
     name = build_snapshot_key(state.execution.name, app.clock.now())
     if event.get(FINAL_FOLDER):
         name = f"{FINAL_FOLDER}/{name}"
-    location, size = app.snapshots.save(name, seconds, event.get("address", ""))
+    location, size = backups.snapshots.save(name, seconds, event.get("address", ""))
     return {"location": location, "bytes": size}
 
 
@@ -50,7 +52,7 @@ def save_if_due(
     if days := app.settings.daily_snapshot_days:
         is_daily = app.server_kind.snapshots_leave_files and not app.settings.launcher
         ScheduledSnapshots(
-            app.snapshots,
+            app.job(BackupWiring).snapshots,
             app.dialect,
             app.clock,
             days,

@@ -5,6 +5,7 @@ from typing import Any
 from quorumshift.domain.deployment.poll import DeploymentObservation
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.usecases.cluster.missing_rollback import confirm_no_rollback
+from quorumshift.wiring.deployment import DeploymentWiring
 from tasks.wiring import answers_ping, wiring
 
 
@@ -17,7 +18,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     state = DeployState.read(event)
     last_poll = state.read_optional_section(DeploymentObservation, "observation")
-    was_running, deployment = wiring().monitor.stop(state.deployment.id, last_poll)
+    monitor = wiring().job(DeploymentWiring).monitor
+    was_running, deployment = monitor.stop(state.deployment.id, last_poll)
     result = {"wasRunning": was_running, "progress": deployment.progress.value}
     if deployment.unstoppable:
         result["unstoppable"] = True

@@ -5,6 +5,7 @@ from typing import Any
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.remaining_problem import find_remaining_problem
 from quorumshift.domain.serialization import to_json
+from quorumshift.wiring.deployment import DeploymentWiring
 from tasks.wiring import answers_ping, evidence, wiring
 
 
@@ -17,8 +18,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     ``TrafficAstray``.
     """
     app = wiring()
+    deploying = app.job(DeploymentWiring)
     state = DeployState.read(event)
-    verified = app.finalizer.after_success(
+    verified = deploying.finalizer.after_success(
         state.deployment.id, allows_degraded=state.allows_degraded, started_empty=state.starts_empty
     )
     checks = evidence().read(state.deployment.id)
@@ -29,6 +31,6 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     ):
         measurements["problem"] = to_json(problem)
     if not verified.another:  # otherwise, a later deployment controls the traffic
-        measurements["serving"] = app.traffic_meter.require(state.revision.new)
+        measurements["serving"] = deploying.traffic_meter.require(state.revision.new)
     state = DeployState.read({**event, "outcome": measurements})
     return {**to_json(app.messages.deployed(state, verified.another)), **measurements}

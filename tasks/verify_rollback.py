@@ -10,6 +10,7 @@ from quorumshift.domain.messages.remaining_problem import (
     find_remaining_problem,
 )
 from quorumshift.domain.serialization import to_json
+from quorumshift.wiring.deployment import DeploymentWiring
 from tasks.wiring import answers_ping, evidence, wiring
 
 
@@ -22,8 +23,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     ``TrafficAstray``.
     """
     app = wiring()
+    deploying = app.job(DeploymentWiring)
     state = DeployState.read(event)
-    verified = app.finalizer.after_rollback(state.deployment.id)
+    verified = deploying.finalizer.after_rollback(state.deployment.id)
     checks = evidence().read(state.deployment.id)
     measurements = {"checks": to_json(checks), "cluster": to_json(verified.seen.verdict)}
     if not verified.another:  # otherwise, a later deployment controls the traffic
@@ -44,8 +46,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 def _measure_traffic(state: DeployState, cluster: ClusterObservation) -> str:
     """Describe which revision serves. It must be the old one, unless that was down already."""
     app = wiring()
+    deploying = app.job(DeploymentWiring)
     if state.starts_empty and not has_members(cluster):
-        return app.traffic_meter.describe()
-    serving = app.traffic_meter.require(state.revision.old)
+        return deploying.traffic_meter.describe()
+    serving = deploying.traffic_meter.require(state.revision.old)
     is_still_degraded = is_degraded(cluster, app.policy)
     return f"{serving}, but the cluster is still degraded" if is_still_degraded else serving

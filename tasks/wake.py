@@ -2,6 +2,7 @@
 
 from typing import Any
 
+from quorumshift.wiring.deployment import DeploymentWiring
 from tasks.wiring import answers_ping, wiring
 
 
@@ -12,4 +13,4 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     The event is ignored, because the poll finds out what changed. If this fails, the poll runs at
     its usual time.
     """
-    return {"woken": wiring().waits.wake()}
+    return {"woken": wiring().job(DeploymentWiring).waits.wake()}

@@ -7,6 +7,7 @@ from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.execution_state import CaughtError
 from quorumshift.usecases.deployment.hooks import HookInvocation, send_result
 from quorumshift.usecases.repairs.watchdog import EndedExecution, Watchdog, build_crash_result
+from quorumshift.wiring.deployment import DeploymentWiring
 from tasks.wiring import answers_ping, evidence, hook_answers, retry_budget, wiring
 
 
@@ -51,6 +52,7 @@ def _clean_up_execution(detail: dict[str, Any]) -> dict[str, Any]:
         error=CaughtError(detail.get("error") or "Unknown", detail.get("cause") or ""),
     )
     app = wiring()
+    deploying = app.job(DeploymentWiring)
     watchdog = Watchdog(
         app.settings,
         app.deployments,
@@ -61,7 +63,7 @@ def _clean_up_execution(detail: dict[str, Any]) -> dict[str, Any]:
     )
     if detail["stateMachineArn"] == app.settings.handover:
         return watchdog.after_handover(ended, _send_hook_result)
-    return watchdog.after_deploy(ended, app.finalizer, app.traffic_meter)
+    return watchdog.after_deploy(ended, deploying.finalizer, deploying.traffic_meter)
 
 
 def _send_hook_result(invocation: HookInvocation, result: HookResult) -> None:

@@ -7,7 +7,7 @@ start.
 import functools
 import os
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 from quorumshift import registry
 from quorumshift.config.settings import PREFIX, Settings
@@ -21,8 +21,6 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
     from quorumshift.engines.base import Engine
     from quorumshift.ports.deployments import Evidence, HookAnswers
-    from quorumshift.ports.tasks import RunningServers
-    from quorumshift.usecases.deployment.data_search import DataSearch
     from quorumshift.usecases.retries import RetryBudget
 
 Handler = Callable[[dict[str, Any], object], dict[str, Any]]
@@ -82,9 +80,9 @@ def client(name: str, read_seconds: int = 0) -> Client:
 
 @functools.cache
 def wiring() -> Wiring:
-    """Return the process's adapters and use cases, configured from the environment variables.
+    """Return the process's shared wiring, configured from the environment variables.
 
-    Raises ``InvalidConfiguration``.
+    A handler gets its job's use cases from ``wiring().job``. Raises ``InvalidConfiguration``.
     """
     return Wiring(Settings.read(os.environ), client)
 
@@ -105,15 +103,6 @@ def evidence() -> Evidence:
     name."""
     name = os.environ.get(f"{PREFIX}GUARD") or os.environ.get(f"{PREFIX}SERVICE", "unknown")
     return evidence_of(client, name)
-
-
-def data_search() -> DataSearch:
-    """Build the search for Raft data on the service's tasks."""
-    from quorumshift.usecases.deployment.data_search import DataSearch
-
-    app = wiring()
-    list_servers = cast("RunningServers", app.service).list_running_servers
-    return DataSearch(app.observer, list_servers, app.recovery_port, app.clock, app.policy)
 
 
 def retry_budget(context: object) -> RetryBudget:

@@ -23,6 +23,7 @@ from quorumshift.cli.service import Service, somebody, tell
 from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, ApprovalPoint
 from quorumshift.domain.errors import InvalidRequest, QuorumshiftError
 from quorumshift.report.web.page import PageModel, add_handovers, render_html
+from quorumshift.wiring.deployment import DeploymentWiring
 
 if TYPE_CHECKING:
     from quorumshift.domain.messages.execution import Execution
@@ -303,7 +304,7 @@ class WebView:
         running = self._service.wiring.deployments.active()
         if running is None or running != self.model.data.deployment.id:
             raise QuorumshiftError("the deployment on this page is no longer running")
-        _, said = self._service.wiring.approver.decide(
+        _, said = self._service.wiring.job(DeploymentWiring).approver.decide(
             running, pause, approved=approved, who=somebody()
         )
         return f"Deployment {running} was {said.reason}"

@@ -10,11 +10,10 @@ from quorumshift.usecases.deployment.empty_start_checks import EmptyStartChecks
 from quorumshift.usecases.deployment.hook_checks import HookChecks
 from quorumshift.usecases.deployment.hooks import HookInvocation, record_result, run_hook
 from quorumshift.usecases.retries import RESERVE_SECONDS, describe_hook_deployment
-from quorumshift.wiring import Wiring
+from quorumshift.wiring.hooks import HookWiring
 from tasks.wiring import (
     Handler,
     answers_ping,
-    data_search,
     engine,
     evidence,
     hook_answers,
@@ -26,15 +25,15 @@ _ANSWER_SECONDS = 45.0
 """What a hook keeps of its time for logging and sending its result."""
 
 
-def choose_checks(app: Wiring, invocation: HookInvocation) -> HookChecks | EmptyStartChecks:
+def choose_checks(hooks: HookWiring, invocation: HookInvocation) -> HookChecks | EmptyStartChecks:
     """Return the checks that fit the deployment: the ordinary, degraded or empty start's."""
     if invocation.starts_empty:
-        return EmptyStartChecks(app.checks, data_search())
-    return app.checks.allow_degraded(invocation.allows_degraded)
+        return EmptyStartChecks(hooks.checks, hooks.deployment.data_search)
+    return hooks.checks.allow_degraded(invocation.allows_degraded)
 
 
 def build_hook_handler(
-    stage: str, check: Callable[[Wiring, HookInvocation], HookResult | None]
+    stage: str, check: Callable[[HookWiring, HookInvocation], HookResult | None]
 ) -> Handler:
     """Build the Lambda handler that runs ``check`` at one lifecycle stage.
 
@@ -45,8 +44,8 @@ def build_hook_handler(
     def run_check(invocation: HookInvocation) -> HookResult | None:
         """Run the check, unless the deployment is a rollback, creates the service or has already
         ended."""
-        app = wiring()
-        deployment = describe_hook_deployment(app.deployments, invocation.deployment)
+        hooks = wiring().job(HookWiring)
+        deployment = describe_hook_deployment(hooks.shared.deployments, invocation.deployment)
         if deployment.undoes or deployment.creates_service:
             purpose = (
                 f"is the rollback of {deployment.undoes}"
@@ -67,7 +66,7 @@ def build_hook_handler(
             invocation = replace(
                 invocation, allows_degraded=True, starts_empty=deployment.starts_empty
             )
-        return check(app, invocation)
+        return check(hooks, invocation)
 
     def log_failure(deployment: str, reason: str) -> None:
         """Write the reason for this hook's failure to the evidence log."""
@@ -93,7 +92,9 @@ def build_hook_handler(
                 stage, invocation, answers, evidence, lambda _: run_check(invocation), retries
             )
 
-        invoked = Hook(stage, run_and_report, log_failure, lambda: wiring().handover_ports)
+        invoked = Hook(
+            stage, run_and_report, log_failure, lambda: wiring().job(HookWiring).handover_ports
+        )
         return require_blue_green(engine()).handle_hook(invoked, event)
 
     return handler

@@ -5,15 +5,17 @@ A deployment that needs an approval waits here, until the operator approves or r
 
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.usecases.deployment.hooks import HookInvocation
-from quorumshift.wiring import Wiring
+from quorumshift.wiring.hooks import HookWiring
 from tasks.hooks import build_hook_handler, choose_checks
 
 
-def _test_green_and_request_approval(app: Wiring, invocation: HookInvocation) -> HookResult | None:
+def _test_green_and_request_approval(
+    hooks: HookWiring, invocation: HookInvocation
+) -> HookResult | None:
     """Send test requests to green. Returns ``None`` while a required approval is pending."""
-    gate = app.approval_gate
-    deployment = app.deployments.describe(invocation.deployment)
-    check = choose_checks(app, invocation).after_allow_test_traffic
+    gate = hooks.approval_gate
+    deployment = hooks.shared.deployments.describe(invocation.deployment)
+    check = choose_checks(hooks, invocation).after_allow_test_traffic
     return gate.before_traffic(deployment, invocation.execution, check)
 
 

@@ -22,8 +22,8 @@ from tests.crash.scripted import BLUE, BLUE_1, BLUE_2, BLUE_3
 def build_preview(**options):
     """Preview a deployment of image v2, with these request options."""
     wired = wiring()
-    shared = ("alarms", "definitions", "images", "deployments", "find_blue_alarms")
-    shared += ("dialect", "policy", "routing_check", "upgrades_to_refuse", "server_kind")
+    shared = ("alarms", "definitions", "images", "deployments", "job")
+    shared += ("dialect", "policy", "upgrades_to_refuse", "server_kind")
     wires = Mock(engine=wired.engine, **{name: getattr(wired, name) for name in shared})
     wires.blue_green.traffic_plan().termination_minutes.return_value = 5
     wires.blue_green.all_at_once = "all at once"

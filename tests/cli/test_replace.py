@@ -20,7 +20,7 @@ from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.report.read.live_service import LiveService
 from quorumshift.usecases.cluster.observer import Observer
-from quorumshift.wiring import Wiring
+from quorumshift.wiring.repairs import RepairWiring
 from tests.cli.running import simulate_terminal_input
 from tests.config.files import PLAIN_HTTP_TOML
 from tests.usecases.handover_runs import (
@@ -74,7 +74,7 @@ def scene(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> ReplacementScenari
     scenario = ReplacementScenario()
     now = scenario.service.clock.now
     monkeypatch.setattr(LiveService, "observe", scenario)
-    monkeypatch.setattr(Wiring, "replacer", scenario.use)
+    monkeypatch.setattr(RepairWiring, "replacer", scenario.use)
     monkeypatch.setattr(
         verb, "time", SimpleNamespace(time=now, monotonic=now, sleep=scenario.sleep)
     )

@@ -11,6 +11,7 @@ from unittest import mock
 
 from quorumshift.domain.cluster.observation import RaftView
 from quorumshift.servers.etcd.view import parse_status
+from quorumshift.wiring.deployment import DeploymentWiring
 from tests.crash.degraded import ALLOW_DEGRADED_REQUEST
 from tests.crash.scripted import BLUE, Scripted
 from tests.crash.service import Task
@@ -93,7 +94,7 @@ class TotalOutage(Outage):
     @contextmanager
     def patched(self) -> Iterator[None]:
         port = self if self.has_recovery_port else None
-        with super().patched(), mock.patch("quorumshift.wiring.Wiring.recovery_port", port):
+        with super().patched(), mock.patch.object(DeploymentWiring, "data_port", port):
             yield
 
     def _start_unless_broken(self, task: Task) -> None:

@@ -163,8 +163,10 @@ def test_an_unreadable_bucket_stops_a_release_but_no_fix(
         raise SnapshotFailed("S3 is down")
 
     saver = SimpleNamespace(save=lambda name, *_: (f"s3://kept/{name}", 7))
-    monkeypatch.setattr("quorumshift.wiring.Wiring.snapshots", saver)
-    monkeypatch.setattr("quorumshift.wiring.Wiring._saved", SimpleNamespace(newest_first=refuse))
+    monkeypatch.setattr("quorumshift.wiring.backups.BackupWiring.snapshots", saver)
+    monkeypatch.setattr(
+        "quorumshift.wiring.backups.BackupWiring.bucket", SimpleNamespace(newest_first=refuse)
+    )
     world = build(request_keys, engine=engine)
     world.configure(snapshots="kept")
     assert world.ends()[0] == ending

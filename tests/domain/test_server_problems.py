@@ -33,6 +33,7 @@ from quorumshift.usecases.backups.snapshots import SnapshotSaver
 from quorumshift.usecases.cluster.alerts import Alerter
 from quorumshift.usecases.cluster.cluster_warnings import ClusterWarnings
 from quorumshift.usecases.recovery.recover import QuorumRecovery
+from quorumshift.wiring.cluster import ClusterWiring
 from tasks import keep
 from tests.domain.cluster_builder import cluster
 from tests.usecases.backups.test_missing_checksums import verify
@@ -99,11 +100,14 @@ def test_a_restart_alerts_once_and_again_only_when_the_count_doubles(monkeypatch
     sent, notices, restarts = set(), [], [0, 1, 1, 2, 3, 3]
     observations = (cluster(servers={"b1": ServerState(restarts=count)}) for count in restarts)
     record = SimpleNamespace(was_sent=sent.__contains__, claim=sent.add)
-    app = SimpleNamespace(
+    reports = SimpleNamespace(
         warnings=ClusterWarnings(raft=None, is_own_code=True),
+        alerter=Alerter("orders", SimpleNamespace(notify=notices.append), record),
+    )
+    app = SimpleNamespace(
+        job={ClusterWiring: reports}.get,
         observer=SimpleNamespace(observe=lambda deployment: next(observations)),
         messages=SimpleNamespace(service="orders"),
-        alerter=Alerter("orders", SimpleNamespace(notify=notices.append), record),
         clock=SimpleNamespace(now=iter(range(0, 10**7, 86_400)).__next__),
     )
     monkeypatch.setattr(keep, "wiring", lambda: app)

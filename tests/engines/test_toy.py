@@ -18,6 +18,7 @@ from quorumshift.domain.deployment.progress import DeploymentStatus
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.function_specs import build_engine_specs
 from quorumshift.wiring import Wiring
+from quorumshift.wiring.deployment import DeploymentWiring
 from tests.infra.template import Template, merge_stacks
 from tests.synthesized import ROLLING, SMALLEST
 
@@ -45,7 +46,7 @@ def test_stopping_a_deployment_uses_the_new_engines_adapter(configuration):
     written = Settings.of(configuration, **dict.fromkeys(REQUIRED, "arn")).environment()
     wiring = Wiring(Settings.read(written), {"ssm": ssm}.get)
 
-    was_running, deployment = wiring.monitor.stop("d-1", None)
+    was_running, deployment = wiring.job(DeploymentWiring).monitor.stop("d-1", None)
 
     assert (was_running, deployment.progress) == (True, DeploymentStatus.STOPPED)
 
@@ -66,7 +67,7 @@ def test_doctor_expects_hooks_and_a_load_balancer_for_the_new_engine(configurati
 def test_blue_green_starter_is_unavailable_with_the_rolling_engine():
     rolling = Wiring(Settings.unprovisioned(load(ROLLING)), Mock())
     with pytest.raises(InvalidConfiguration, match="to be a blue/green engine"):
-        _ = rolling.starter
+        _ = rolling.job(DeploymentWiring).starter
 
 
 @pytest.mark.slow

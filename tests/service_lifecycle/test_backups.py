@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from quorumshift.wiring.backups import BackupWiring
 from tests.service_lifecycle.restoring import call_etcd, list_keys
 from tests.service_lifecycle.terminal import Terminal
 from tests.service_lifecycle.test_outages import lose_every_task, wait_until
@@ -121,7 +122,9 @@ class Service:
         unused = ("deploy", "handover", "topic", "repository", "listener", "test_url")
         settings = Settings.of(configuration, **dict.fromkeys(unused, ""))
         app = Wiring(settings, lambda name, *_: self._client(name))
-        return app.backup_log if configuration.is_blue_green else app.storage.named(Journal.BACKUP)
+        if configuration.is_blue_green:
+            return app.job(BackupWiring).backup_log
+        return app.storage.named(Journal.BACKUP)
 
 
 def survive_a_total_loss(service, terminal):

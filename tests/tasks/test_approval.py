@@ -15,6 +15,7 @@ from quorumshift.cli.main import build_parser, main
 from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, build_approval_decision
 from quorumshift.domain.errors import InvalidRequest, Transient
 from quorumshift.domain.messages.notice import build_handover_approval_notice
+from quorumshift.wiring.deployment import DeploymentWiring
 from quorumshift_rehearsal.samples import ETCD
 from tasks import wiring as functions
 from tasks.wiring import wiring
@@ -38,7 +39,8 @@ def invoke_hook_after_bake(world):
 
 
 def submit_decision(*pause, approved, who="ada", **options):
-    return wiring().approver.decide(DEPLOYMENT, *pause, approved=approved, who=who, **options)
+    approver = wiring().job(DeploymentWiring).approver
+    return approver.decide(DEPLOYMENT, *pause, approved=approved, who=who, **options)
 
 
 @BOTH_ENGINES
@@ -72,13 +74,15 @@ def test_approving_the_handover_starts_it_and_rejecting_it_fails_the_hook(
     """An approval must leave the hook open, or CodeDeploy would stop blue while it still votes."""
     deploy_until_approval(world, LAST_HOOK)
     assert world.handovers == {}
-    assert wiring().approver.find_pending_pause(DEPLOYMENT) == "before-handover"
+    assert (
+        wiring().job(DeploymentWiring).approver.find_pending_pause(DEPLOYMENT) == "before-handover"
+    )
     submit_decision(approved=approved)
     assert world.reported_status == hook_status
     assert [*world.handovers] == handovers
     assert world.invoke_hook() == hook_status  # a repeated invocation changes nothing
     assert [*world.handovers] == handovers
-    assert wiring().approver.find_pending_pause(DEPLOYMENT) == ""
+    assert wiring().job(DeploymentWiring).approver.find_pending_pause(DEPLOYMENT) == ""
     assert len(world.messages) == 1
 
 

@@ -16,6 +16,7 @@ from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
 from quorumshift.domain.cluster.unfinished_restore import UnfinishedRestore
 from quorumshift.domain.snapshots.backups import POSTPONED
 from quorumshift.usecases.cluster.observer import Observer
+from quorumshift.wiring.backups import BackupWiring
 from tasks.wiring import wiring
 from tests.crash.scripted import ACCESS_DENIED, AFTER_BAKE, BLUE
 
@@ -30,7 +31,9 @@ def bucket(world, monkeypatch):
     data = FakeSnapshots()
     data.hub = world
     monkeypatch.setattr(SnapshotBucket, "_upload", data.upload)
-    monkeypatch.setattr("quorumshift.wiring.Wiring._saved", SnapshotBucket(data, "snapshots"))
+    monkeypatch.setattr(
+        "quorumshift.wiring.backups.BackupWiring.bucket", SnapshotBucket(data, "snapshots")
+    )
     monkeypatch.setattr("quorumshift.servers.etcd.client.EtcdSnapshots.snapshot", data.snapshot)
     world.configure(snapshots="snapshots", daily_snapshot_days=DAYS_KEPT)
     return data
@@ -65,7 +68,7 @@ def test_the_last_snapshot_before_the_cluster_lost_its_data_never_expires(world,
     """A Raft log that is shorter than at the previous snapshot shows that the data was wiped."""
     fire_schedule(world)
     (before_wipe,) = bucket.files
-    log = wiring().backup_log
+    log = wiring().job(BackupWiring).backup_log
     last = log.read()
     log.write(replace(last, of=replace(last.of, log=(0, 10**9))))  # the log used to be longer
     fire_schedule(world, after=HOUR)
@@ -80,7 +83,7 @@ def test_a_failed_upload_deletes_no_snapshot_and_is_reported_after_a_retry(world
     fire_schedule(world, after=DAY)
     bucket.refuses = True
     fire_schedule(world, after=DAY + HOUR)
-    assert "refused it" in wiring().backup_log.describe_failure()
+    assert "refused it" in wiring().job(BackupWiring).backup_log.describe_failure()
     assert reconcile(world) == []
     fire_schedule(world, after=600)
     (alert,) = reconcile(world, after=900)
@@ -91,7 +94,7 @@ def test_a_failed_upload_deletes_no_snapshot_and_is_reported_after_a_retry(world
 
     bucket.refuses = False
     fire_schedule(world)
-    assert wiring().backup_log.describe_failure() == ""
+    assert wiring().job(BackupWiring).backup_log.describe_failure() == ""
     assert len(reconcile(world, after=DAY + 60)) == 2, "the next failure gets its own retry"
 
 
@@ -99,14 +102,14 @@ def test_a_snapshot_that_never_finishes_is_reported_as_overdue(world, bucket):
     assert reconcile(world) == []
     (alert,) = reconcile(world, after=1.5 * HOUR)
     assert "overdue" in alert
-    assert "overdue" in wiring().backup_log.describe_failure()
+    assert "overdue" in wiring().job(BackupWiring).backup_log.describe_failure()
 
 
 def test_a_cluster_that_is_still_starting_is_not_shown_as_a_failure(world, bucket):
     world.make_unresponsive(*BLUE)
     fire_schedule(world)
     assert bucket.files == {}
-    assert wiring().backup_log.describe_failure() == ""
+    assert wiring().job(BackupWiring).backup_log.describe_failure() == ""
 
 
 def test_a_restore_postpones_the_snapshot(world, bucket, monkeypatch):
@@ -116,7 +119,7 @@ def test_a_restore_postpones_the_snapshot(world, bucket, monkeypatch):
             Observer, "observe", lambda *a, **k: replace(observe(*a, **k), restore=restore)
         )
         fire_schedule(world)
-    assert (bucket.files, wiring().backup_log.read().error) == ({}, POSTPONED)
+    assert (bucket.files, wiring().job(BackupWiring).backup_log.read().error) == ({}, POSTPONED)
     fire_schedule(world, after=HOUR)
     assert len(bucket.files) == 1
 

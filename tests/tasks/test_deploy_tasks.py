@@ -28,6 +28,7 @@ from quorumshift.domain.errors import (
 )
 from quorumshift.names import HOOKS, Names
 from quorumshift.usecases.backups.snapshots import SnapshotSaver
+from quorumshift.wiring.backups import BackupWiring
 from tasks.wiring import wiring
 from tests.adapters.aws.api import make_client_error
 from tests.crash.scripted import (
@@ -365,7 +366,9 @@ def saved_snapshots(world):
     nodes = SimpleNamespace(snapshot=lambda address, seconds: [f"{address} {seconds:g}".encode()])
     services = wiring()
     bucket = MemorySnapshots()
-    services.snapshots = SnapshotSaver(services.observer, nodes, bucket, services.policy)
+    services.job(BackupWiring).snapshots = SnapshotSaver(
+        services.observer, nodes, bucket, services.policy
+    )
     return bucket.saved
 
 

@@ -45,8 +45,9 @@ LIST_MODULES_SCRIPT = """
 import importlib, json, sys
 for name in sys.argv[1:]:
     importlib.import_module(name)
+from quorumshift.wiring.hooks import HookWiring
 from tasks.wiring import wiring
-wiring().raft, wiring().checks
+wiring().raft, wiring().job(HookWiring).checks
 print(json.dumps(sorted(sys.modules)))
 """
 

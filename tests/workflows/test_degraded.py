@@ -225,7 +225,7 @@ def test_the_snapshot_and_the_migration_run_despite_an_old_alarm(engine):
     migrate = mock.Mock(return_value={"Payload": io.BytesIO(json.dumps({"ok": True}).encode())})
     world.answer("lambda.invoke", migrate)
     with (
-        mock.patch("quorumshift.wiring.Wiring._saved") as bucket,
+        mock.patch("quorumshift.wiring.backups.BackupWiring.bucket") as bucket,
         mock.patch.object(type(server_kind(world.settings.dialect)), "snapshots") as source,
     ):
         bucket.save.side_effect = lambda _, pieces: ("s3://bucket/one.db", len([*pieces]))

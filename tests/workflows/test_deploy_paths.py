@@ -20,6 +20,7 @@ from quorumshift.config import load
 from quorumshift.domain.deployment.budgets import MAX_FAILED_POLLS
 from quorumshift.domain.errors import ClusterUnsettled, SnapshotFailed, Transient
 from quorumshift.function_specs import SPECS
+from quorumshift.wiring.backups import BackupWiring
 from quorumshift_rehearsal.samples import ETCD
 from tasks.wiring import wiring
 from tests.adapters.aws.api import make_client_error
@@ -399,7 +400,8 @@ def test_the_first_notification_has_the_location_of_the_snapshot():
     fake_snapshots = SimpleNamespace(save=lambda name, *_: (f"s3://kept/{name}", 7))
     world = run_deployment(
         before=before_first_call(
-            "SaveSnapshot", lambda _: vars(wiring()).update(snapshots=fake_snapshots)
+            "SaveSnapshot",
+            lambda _: vars(wiring().job(BackupWiring)).update(snapshots=fake_snapshots),
         ),
         snapshots="kept",
     )

@@ -6,6 +6,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import Replacement
 from quorumshift.domain.reconciler.periodic import RECONCILER_INTERVAL_SECONDS
+from quorumshift.wiring.repairs import RepairWiring
 from tasks.wiring import wiring
 from tests.crash.scripted import (
     BLUE,
@@ -111,7 +112,7 @@ def test_the_reconciler_finishes_a_node_replacement_whose_cli_command_has_died(
     ecs, suspended = ResizableService(world), set(world.aws.suspended)
     world.lock(*BLUE, minutes=LOCK_SECONDS // 60)
     # Start replacing BLUE_1 in a three-task service, as the CLI does. This adds a fourth task.
-    wiring().replacer.begin(Replacement(f"arn:{BLUE_1}", 3, world.now))
+    wiring().job(RepairWiring).replacer.begin(Replacement(f"arn:{BLUE_1}", 3, world.now))
     assert ecs.desired_counts == [4]
     assert len(world.aws.suspended) == 3  # scale-in, scale-out and scheduled scaling
     reported = []

@@ -10,6 +10,7 @@ from guard_tests.contexts import build_reconciler_context
 from guard_tests.observations import build_observation
 from quorumshift.domain.errors import Transient
 from quorumshift.usecases.cluster.bootstrap import Bootstrapper
+from quorumshift.wiring.cluster import ClusterWiring
 from quorumshift_guard.aws.action_log import COMMAND_LOGGER, ActionLog
 from quorumshift_guard.aws.store import Store
 from quorumshift_guard.decisions.duties.reconciler import share_observation
@@ -100,7 +101,7 @@ def test_a_bootstrap_is_logged_when_it_changes_its_record(caplog):
         clock=clock,
     )
     log = ActionLog(SimpleNamespace(audit=lambda _: None), COMMAND_LOGGER)
-    ports = SimpleNamespace(bootstrapper=bootstrapper)
+    ports = SimpleNamespace(job={ClusterWiring: SimpleNamespace(bootstrapper=bootstrapper)}.get)
     executor = Executor(None, None, None, None, clock, ports, log)
     with caplog.at_level("INFO", COMMAND_LOGGER.name):
         for action in (Bootstrap(), Bootstrap(), ForgetBootstrap(), ForgetBootstrap()):

@@ -12,7 +12,6 @@ Begin with ``loop``, and then read ``decisions.routines``, which lists all that 
 ``aws``          the services, their images, the store, and the action log
 ``migration``    converts what earlier releases stored
 ``views``        the wording of the messages
-``ports``        the adapters that the guard shares with the other engines
 ===============  ===========================================================================
 
 ``register_task_definition``, ``create_deployment`` and ``stop_deployment`` implement the states of

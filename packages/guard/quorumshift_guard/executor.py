@@ -18,6 +18,11 @@ from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
 from quorumshift.domain.observe_only_text import REFUSAL
 from quorumshift.domain.reconciler.bootstrap import BootstrapRecord
 from quorumshift.ports.system import Clock
+from quorumshift.wiring import Wiring
+from quorumshift.wiring.backups import BackupWiring
+from quorumshift.wiring.cluster import ClusterWiring
+from quorumshift.wiring.deployment import DeploymentWiring
+from quorumshift.wiring.repairs import RepairWiring
 from quorumshift_guard.aws import alerts
 from quorumshift_guard.aws.action_log import ActionLog
 from quorumshift_guard.aws.fleet import Fleet, is_deployment_limit_error
@@ -57,7 +62,6 @@ from quorumshift_guard.model.duty_result import Save
 from quorumshift_guard.model.journals import Journal
 from quorumshift_guard.model.notifications import Notify, Publish, UnlockChanged
 from quorumshift_guard.model.observation import Observation
-from quorumshift_guard.ports import Ports
 
 if TYPE_CHECKING:
     from quorumshift.domain.messages.notice import Notification
@@ -73,7 +77,7 @@ class Executor:
     store: Store
     pinner: Pinner
     clock: Clock
-    ports: Ports
+    ports: Wiring
     log: ActionLog
 
     def save(self, change: Save, *, required: bool = False) -> AppliedChange | None:
@@ -159,18 +163,20 @@ class Executor:
                 ports.protection.release(list(tasks))
             case CompareCopies(cluster):
                 return ports.observer.compare(cluster)
-            case CheckNode(address, deployment, passed) if ports.own_checks:
+            case CheckNode(address, deployment, passed) if checks := ports.job(
+                DeploymentWiring
+            ).own_checks:
                 url = f"http://{address}:{self.settings.port}"
-                return replace(ports.own_checks, test_url=url).run_checks(deployment, passed)
-            case Bootstrap(observed) if ports.bootstrapper:
-                bootstrapper = replace(ports.bootstrapper, on_change=self._log_bootstrap)
+                return replace(checks, test_url=url).run_checks(deployment, passed)
+            case Bootstrap(observed) if bootstrapper := ports.job(ClusterWiring).bootstrapper:
+                bootstrapper = replace(bootstrapper, on_change=self._log_bootstrap)
                 return (
                     bootstrapper.report_loss(observed)
                     if observed
                     else bootstrapper.ensure_bootstrapped()
                 )
-            case ForgetBootstrap() if ports.bootstrapper:
-                replace(ports.bootstrapper, on_change=self._log_bootstrap).reset_record()
+            case ForgetBootstrap() if bootstrapper := ports.job(ClusterWiring).bootstrapper:
+                replace(bootstrapper, on_change=self._log_bootstrap).reset_record()
             case RegisterVersion(version):
                 return self.pinner.ensure_revision(version)
             case RegisterUnpinned(revision):
@@ -191,11 +197,11 @@ class Executor:
             case Tag(service, without=keys):
                 self.fleet.untag(service, keys)
             case FinishReplacement(cluster):
-                ports.replacer.finish_if_over(cluster, self.settings.policy)
+                ports.job(RepairWiring).replacer.finish_if_over(cluster, self.settings.policy)
             case StartExecution(machine, after, kind, request):
                 return ports.sequence(machine).start_after(after, kind, json.dumps(request))
             case SaveSnapshot(file, seconds):
-                return ports.snapshots.save(file, seconds, action.node)
+                return ports.job(BackupWiring).snapshots.save(file, seconds, action.node)
             case StopBuild(execution):
                 return ports.builds.stop(hash_execution_id(execution))
             case Append(journal, value):

@@ -28,6 +28,8 @@ from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.rules import Phase, Rule
 from quorumshift.domain.snapshots.backups import Backup
 from quorumshift.ports.tasks import Roster
+from quorumshift.wiring import Wiring
+from quorumshift.wiring.repairs import RepairWiring
 from quorumshift_guard.aws import alerts
 from quorumshift_guard.aws.fleet import Listings
 from quorumshift_guard.decisions import pacing, replacements
@@ -57,14 +59,13 @@ from quorumshift_guard.model.record import DeploymentRecord
 from quorumshift_guard.model.services import Services, find_unfinished_deployments
 from quorumshift_guard.model.state import GuardState
 from quorumshift_guard.model.unlocking import mark_unlocked
-from quorumshift_guard.ports import Ports
 from quorumshift_guard.service_requirements import build_guard_settings, read_storage
 
 
 class Observer:
     """Loads the inputs for one Lambda invocation, and caches those that it can reuse."""
 
-    def __init__(self, deployments: RollingDeployments, ports: Ports) -> None:
+    def __init__(self, deployments: RollingDeployments, ports: Wiring) -> None:
         self._deployments = deployments
         self._ports = ports
         self._settings = deployments.settings
@@ -183,7 +184,7 @@ class Observer:
         """Plan the replacement of the nodes that AWS is going to stop. Also return the execution
         after which a restart would be started."""
         observation = context.observation
-        return self._ports.maintainer.plan(
+        return self._ports.job(RepairWiring).maintainer.plan(
             observation.analysis,
             busy=bool(find_unfinished_deployments(observation.services))
             or observation.state.has_open_deployment,
@@ -193,7 +194,7 @@ class Observer:
 
     def urgent_maintenance(self, context: LoopContext) -> str:
         """Return why a hold must end before AWS stops nodes for maintenance, or an empty string."""
-        return self._ports.maintainer.why_hold_must_end()
+        return self._ports.job(RepairWiring).maintainer.why_hold_must_end()
 
     # The services and the nodes
 

@@ -16,6 +16,7 @@ from quorumshift.cli.service import (
 )
 from quorumshift.domain.deployment.approval import PAUSES
 from quorumshift.domain.errors import InvalidRequest
+from quorumshift.wiring.deployment import DeploymentWiring
 
 
 def add_approve(command: Any) -> None:
@@ -73,7 +74,7 @@ def _record_decision(service: Service, options: argparse.Namespace, *, approved:
             text = f"the deployment in progress is {active_id}, not {options.deployment}"
         return report_exit(command, text, ExitCode.REFUSED)
     try:
-        approval_point, decision = service.wiring.approver.decide(
+        approval_point, decision = service.wiring.job(DeploymentWiring).approver.decide(
             active_id,
             PAUSES.get(options.at),  # `None` selects the most recent approval point
             approved=approved,

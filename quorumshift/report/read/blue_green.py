@@ -16,6 +16,7 @@ from quorumshift.report.model.status import Advice, Backups, ClusterHealth, Stat
 from quorumshift.report.read.live_service import LiveService
 from quorumshift.report.read.nodes import build_node_rows, format_task_counts
 from quorumshift.report.read.snapshots import read_snapshot_status
+from quorumshift.wiring.deployment import DeploymentWiring
 
 
 def read_nodes(
@@ -46,7 +47,7 @@ def check_traffic(
     """Return the routing problem between deployments, if any, or why it couldn't be checked."""
     try:
         with readable_errors(service.names):
-            return service.wiring.routing_check.find_problem(observation), ""
+            return service.wiring.job(DeploymentWiring).routing_check.find_problem(observation), ""
     except ObservationFailed as error:
         return None, f"traffic was not checked: {error}"
 
@@ -73,7 +74,7 @@ def _follows_restore(service: LiveService) -> bool:
 
 
 def describe_serving(service: LiveService, healthy: Collection[str] | None) -> tuple[str, str]:
-    users = service.wiring.traffic_meter.describe(
+    users = service.wiring.job(DeploymentWiring).traffic_meter.describe(
         has_healthy_voter=healthy is None or bool(healthy)
     )
     return service.wiring.definitions.live(), users

@@ -31,6 +31,7 @@ from quorumshift.report.read.deployment_calls import list_deployment_changes
 from quorumshift.report.read.handover_simulation import preview_handover
 from quorumshift.report.read.live_service import LiveService
 from quorumshift.report.read.nodes import build_node_rows, format_task_counts
+from quorumshift.wiring.deployment import DeploymentWiring
 
 if TYPE_CHECKING:
     from quorumshift.domain.request.preview import Preview
@@ -122,7 +123,7 @@ def is_repair(service: LiveService, request: Request) -> bool:
 def excuse_degraded_alarms(
     service: LiveService, *, is_deploying: bool
 ) -> tuple[list[str], list[str]]:
-    ignored = [] if is_deploying else service.wiring.find_blue_alarms()
+    ignored = [] if is_deploying else service.wiring.job(DeploymentWiring).find_blue_alarms()
     names = f" ({', '.join(ignored)})" if ignored else ""
     return ignored, [
         f"the old nodes need only a quorum, and their target group's alarms are ignored{names}"

@@ -30,6 +30,7 @@ from quorumshift.report.read.modes import choose_forecaster
 from quorumshift.usecases.cluster.observer import HealthWait
 from quorumshift.usecases.deployment.verify_raft import RaftVerifier
 from quorumshift.wiring import Wiring
+from quorumshift.wiring.deployment import DeploymentWiring
 
 _REFUSALS = (BuildFailed, DeploymentActive, DeploymentRefused, InvalidRequest)
 
@@ -71,7 +72,9 @@ def find_refusal(
         if service.configuration.is_blue_green:
             wiring = service.wiring
             if not request.allow_degraded:
-                _check_if_permitted(service, "the handovers", wiring.preflight.refuse_handover)
+                _check_if_permitted(
+                    service, "the handovers", wiring.job(DeploymentWiring).preflight.refuse_handover
+                )
             wiring.blue_green.check_start(wiring.context, service.configuration, new)
     except (*_REFUSALS, ClusterUnsafe, ClusterUnsettled) as refusal:
         return str(refusal)
@@ -99,7 +102,7 @@ def _verify(service: LiveService, request: Request, revision: RevisionChange) ->
     """Do what the ``VerifyRaft`` state does."""
 
     def list_other_routes() -> list[str]:
-        deployed = _wire_as_deployed(service)
+        deployed = _wire_as_deployed(service).job(DeploymentWiring)
         return _check_if_permitted(service, "the listeners", deployed.list_other_routes) or []
 
     RaftVerifier(

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.domain.snapshots.occasions import CompletedRestore
+from quorumshift.wiring.recovery import RecoveryWiring
 
 if TYPE_CHECKING:
     from quorumshift.report.read.live_service import LiveService
@@ -16,7 +17,7 @@ def fetch_restores(service: LiveService, since: float) -> list[CompletedRestore]
         return []
     try:
         with readable_errors(service.names):
-            restores = service.wiring.completed_restores.newest_first(since)
+            restores = service.wiring.job(RecoveryWiring).completed_restores.newest_first(since)
             return [restore for restore in restores if restore.at >= since]
     except QuorumshiftError as error:
         service.warn(f"Could not list the restores: {error}")

@@ -30,6 +30,7 @@ from quorumshift.domain.snapshots.retention import (
 from quorumshift.report.model.status import SnapshotStatus
 from quorumshift.report.read.live_service import LiveService
 from quorumshift.states import SAVE_SNAPSHOT
+from quorumshift.wiring.backups import BackupWiring
 
 _READ_TIMEOUT_SECONDS = 5
 _MAX_LISTED_SNAPSHOTS = 3
@@ -128,7 +129,7 @@ def read_snapshot_status(service: LiveService) -> SnapshotStatus | None:
         if guard := service.wiring.node_by_node:
             failure = guard.describe_backup_failure(now)
         else:
-            failure = service.wiring.backup_log.describe_failure()
+            failure = service.wiring.job(BackupWiring).backup_log.describe_failure()
     raft = service.configuration.raft
     is_once_a_day = registry.server_kind(raft.dialect).snapshots_leave_files and not raft.launcher
     return replace(

@@ -32,6 +32,8 @@ from quorumshift.report.read.live_service import LiveService
 from quorumshift.report.read.modes import choose_status_reader
 from quorumshift.report.read.record import fetch_record
 from quorumshift.usecases.deployment.stack_settings import MAX_REVISIONS_FOR_ADVICE, StackSettings
+from quorumshift.wiring.deployment import DeploymentWiring
+from quorumshift.wiring.repairs import RepairWiring
 
 _READ_SECONDS = 3
 """The rest of the status must not wait for an AWS service that is down."""
@@ -152,7 +154,8 @@ def _read_image_tags(service: LiveService, image: str) -> list[str] | None:
 
 def _read_stage(service: LiveService, deployment: Deployment) -> ActiveDeployment:
     begun = [stage.name for stage in deployment.stages if stage.status is not StageStatus.PENDING]
-    waits = service.wiring.approver.find_pending_pause(deployment.id) if deployment.approve else ""
+    deploying = service.wiring.job(DeploymentWiring)
+    waits = deploying.approver.find_pending_pause(deployment.id) if deployment.approve else ""
     return ActiveDeployment(deployment, begun[-1] if begun else None, waits)
 
 
@@ -160,7 +163,8 @@ def _read_due_plan(service: LiveService, nodes: Sequence[NodeRow]) -> DuePlan | 
     """Return the reconciler's last plan, without the nodes that are gone."""
     plan = None
     with contextlib.suppress(Transient):
-        plan = next(service.wiring.due_plans.newest_first(time.time() - MAX_PLAN_AGE_SECONDS), None)
+        plans = service.wiring.job(RepairWiring).due_plans
+        plan = next(plans.newest_first(time.time() - MAX_PLAN_AGE_SECONDS), None)
     if plan is None or not plan.is_recent(time.time()):
         return None
     remaining = tuple(due for due in plan.nodes if any(row.task == due.task for row in nodes))

@@ -22,6 +22,12 @@ from quorumshift.config.reading import as_stored
 from quorumshift.function_specs import FUNCTIONS
 from quorumshift.names import get_handler_module
 from quorumshift.wiring import Wiring
+from quorumshift.wiring.backups import BackupWiring
+from quorumshift.wiring.cluster import ClusterWiring
+from quorumshift.wiring.deployment import DeploymentWiring
+from quorumshift.wiring.hooks import HookWiring
+from quorumshift.wiring.recovery import RecoveryWiring
+from quorumshift.wiring.repairs import RepairWiring
 from quorumshift_rehearsal.database.authority import ca_file
 from tests.handlers import HANDLERS, PIPELINE_HANDLERS, name_deployed_module
 from tests.sample import SETTINGS, SNAKETRON
@@ -135,17 +141,25 @@ assert read_checked_keys({as_stored(load(file))!r}).layout
 def test_handler_dependencies_can_be_built_from_only_the_zip_and_the_layer(
     unzipped, settings, layer
 ) -> None:
-    """``parts`` lists the attributes of ``Wiring``, the dependency container, that any handler
-    uses."""
+    """``parts`` lists the attributes of each wiring class that any handler uses."""
     handlers = "".join(file.read_text("utf-8") for file in (ROOT / "tasks").rglob("*.py"))
-    parts = sorted(set(re.findall(r"\.([a-z]\w*)", handlers)) & vars(Wiring).keys())
+    used = sorted(set(re.findall(r"\.([a-z]\w*)", handlers)))
+    jobs = (BackupWiring, ClusterWiring, DeploymentWiring, HookWiring, RecoveryWiring, RepairWiring)
+    parts = [
+        f"{owner.__module__}:{owner.__name__}:{name}"
+        for owner in (Wiring, *jobs)
+        for name in used
+        if name in vars(owner)
+    ]
     assert len(parts) > 10
     if settings is SNAKETRON:
         parts = [part for part in parts if "snapshots" not in part]  # this server kind takes none
     code = f"""
+from pkgutil import resolve_name
 from tasks.wiring import client, wiring
 for part in {parts}:
-    getattr(wiring(), part)
+    owner, _, name = part.rpartition(":")
+    getattr(wiring() if owner.endswith(":Wiring") else wiring().job(resolve_name(owner)), name)
 client("sns").meta
 """
     run_from_zip(unzipped, code, (*BOTOCORE, *layer), settings)

@@ -288,7 +288,7 @@ def test_deployment_can_be_approved_with_the_keyboard_after_a_confirmation(page:
         wiring=SimpleNamespace(
             handover_histories=SimpleNamespace(read_new_events=lambda _: []),
             deployments=SimpleNamespace(active=lambda: which[-1]),
-            approver=SimpleNamespace(decide=decide),
+            job=lambda _: SimpleNamespace(approver=SimpleNamespace(decide=decide)),
         ),
     )
     with contextlib.closing(WebView(service, running)) as view:

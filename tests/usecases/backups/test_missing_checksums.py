@@ -18,6 +18,7 @@ from quorumshift.usecases.cluster.alerts import Alerter
 from quorumshift.usecases.cluster.cluster_warnings import ClusterWarnings
 from quorumshift.usecases.cluster.observer import HealthCheck
 from quorumshift.usecases.deployment.verify_raft import RaftVerifier
+from quorumshift.wiring.cluster import ClusterWiring
 from tasks import keep
 from tests.domain.cluster_builder import cluster
 
@@ -96,11 +97,14 @@ def test_a_warning_says_why(lacks_checksum, declines_backups, is_kept):
 def test_the_alert_is_not_repeated_on_later_days(monkeypatch):
     sent, notices = set(), []
     record = SimpleNamespace(was_sent=sent.__contains__, claim=sent.add)
-    app = SimpleNamespace(
+    reports = SimpleNamespace(
         warnings=ClusterWarnings(raft=None, wants_checksums=True),
+        alerter=Alerter("orders", SimpleNamespace(notify=notices.append), record),
+    )
+    app = SimpleNamespace(
+        job={ClusterWiring: reports}.get,
         observer=SimpleNamespace(observe=lambda deployment: observe(lacks_checksum=True)),
         messages=SimpleNamespace(service="orders"),
-        alerter=Alerter("orders", SimpleNamespace(notify=notices.append), record),
         clock=SimpleNamespace(now=iter((0, 86_400, 864_000)).__next__),
     )
     monkeypatch.setattr(keep, "wiring", lambda: app)

@@ -365,7 +365,7 @@ class RollingWorld(World):
             self.bucket = everyday.Bucket(self, BEGAN + saves.seconds)
             self._shortcuts = {
                 **self._shortcuts,
-                "quorumshift.wiring.Wiring._saved": self.bucket,
+                "quorumshift.wiring.backups.BackupWiring.bucket": self.bucket,
                 "quorumshift.servers.etcd.client.EtcdSnapshots.snapshot": self.bucket.snapshot,
             }
         self.service.flawed = self.watcher.flaw_strikes

@@ -106,7 +106,9 @@ def open_terminal_with_snapshots(folder, shape="static", schedule_seconds=60):
             terminal, "_CONFIGURATION", terminal._CONFIGURATION.replace("[raft]", keys)
         ),
         mock.patch.object(SnapshotBucket, "_upload", data.upload),
-        mock.patch("quorumshift.wiring.Wiring._saved", SnapshotBucket(data, "snapshots")),
+        mock.patch(
+            "quorumshift.wiring.backups.BackupWiring.bucket", SnapshotBucket(data, "snapshots")
+        ),
         mock.patch("quorumshift.servers.etcd.client.EtcdSnapshots.snapshot", data.snapshot),
         terminal.terminal(shape, folder) as cli,
     ):

@@ -7,6 +7,7 @@ from quorumshift.domain.messages.notice import build_periodic_cleanup_notice
 from quorumshift.names import IS_NEW_STACK, MIGRATE
 from quorumshift.usecases.repairs.maintenance import may_make_a_node_due
 from quorumshift.usecases.retries import RetryBudget
+from quorumshift.wiring.repairs import RepairWiring
 from quorumshift_guard.migration import import_notices
 from tasks.wiring import answers_ping, retry_budget, wiring
 
@@ -31,7 +32,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
             import_notices(store)
         return {"started": "", "reason": f"state {store.load_or_rebuild().serial}"}
     retry_budget(context).call(
-        lambda: app.maintainer.store_retirement_notice(event)
+        lambda: app.job(RepairWiring).maintainer.store_retirement_notice(event)
     )  # AWS sends it only once
     budget = RetryBudget(app.clock, app.clock.now() + _RETRY_SECONDS)
     maintains = may_make_a_node_due(event)

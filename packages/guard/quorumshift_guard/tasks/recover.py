@@ -6,6 +6,7 @@ from typing import Any
 from quorumshift.config.settings import guard_table
 from quorumshift.domain.identity import Identity
 from quorumshift.domain.recovery.quorum_recovery import RecoveryPlan
+from quorumshift.wiring.recovery import RecoveryWiring
 from quorumshift_guard.model.actions import Append, Overrule
 from quorumshift_guard.model.events import WatchEnded
 from quorumshift_guard.model.journals import Journal
@@ -22,7 +23,7 @@ def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
     if recovery.overwriter:  # the guard stores a working cluster's identity again until it's marked
         overwriter = replace(recovery.overwriter, before_new_cluster=_forget_cluster_identity)
         recovery = replace(recovery, overwriter=overwriter)
-    lock = wiring().recovery_lock(guard_table)
+    lock = wiring().job(RecoveryWiring).recovery_lock(guard_table)
     return run_locked(lock, event, context, lambda: run_recovery(recovery, event, context))
 
 

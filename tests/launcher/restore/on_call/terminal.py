@@ -25,6 +25,7 @@ from quorumshift.logs import logger
 from quorumshift.names import RECOVER
 from quorumshift.report.read import blue_green, snapshots, status
 from quorumshift.report.read.live_service import LiveService
+from quorumshift.wiring.repairs import RepairWiring
 from tasks.recover import run_recovery
 from tests.launcher.restore.bench import LAMBDA_SECONDS, Killed
 
@@ -139,6 +140,7 @@ class Terminal:
     def _build_service(self, options):
         bench, configuration = self._bench, _load_configuration(self._bench.server)
         settings = SimpleNamespace(observe_only=False, ecs_services=(NAME,))
+        no_plans = SimpleNamespace(newest_first=lambda since: iter(()))
         shared = {
             "configuration": configuration,
             "names": configuration.names,
@@ -151,7 +153,7 @@ class Terminal:
                 dialect=bench.connect().dialect,
                 deployments=SimpleNamespace(active=lambda: None),
                 executions=SimpleNamespace(latest=lambda: None),
-                due_plans=SimpleNamespace(newest_first=lambda since: iter(())),
+                job={RepairWiring: SimpleNamespace(due_plans=no_plans)}.__getitem__,
                 definitions=SimpleNamespace(image=lambda _: f"{NAME}:v1"),
             ),
         }
