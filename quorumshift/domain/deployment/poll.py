@@ -146,6 +146,8 @@ class DeploymentObservation:
     target_groups: TargetGroups | None = None
     new_tasks: ClassVar[str] = "green"
     """The word for the tasks of the new version."""
+    suggests_degraded: ClassVar[bool] = True
+    """Whether a failure's advice may recommend ``allowDegraded``."""
     about_alarms: ClassVar[str] = (
         " An alarm's name identifies the target group, not the version: either version can run in "
         "either group."
@@ -228,8 +230,7 @@ def _add_degraded_advice(
     assessment: DeploymentAssessment, observation: DeploymentObservation, policy: Policy
 ) -> DeploymentAssessment:
     """Recommend ``allowDegraded`` if the old nodes are degraded, and this deployment lacked it."""
-    is_blue_green = type(observation) is DeploymentObservation  # rolling uses a subclass
-    if observation.deployment.allows_degraded or not is_blue_green:
+    if observation.deployment.allows_degraded or not observation.suggests_degraded:
         return assessment
     return replace(
         assessment, advice=suggest_override(assessment.advice, observation.cluster, policy)

@@ -233,6 +233,7 @@ class NodeByNodeObservation(DeploymentObservation):
     """A poll of a rolling deployment. Its messages don't mention blue, green or target groups."""
 
     new_tasks: ClassVar[str] = "new"
+    suggests_degraded: ClassVar[bool] = False
     about_alarms: ClassVar[str] = ""
 
     def find_special_failure(self) -> DeploymentAssessment | None:
