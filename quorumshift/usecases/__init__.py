@@ -1,6 +1,7 @@
 """The logic behind the Lambda handlers. It uses the domain for decisions and the ports for I/O.
 
-There is one package for each job, and each uses only those below it.
+There is one package for each job, and each uses only those below it. A job's objects are built in
+the module of ``wiring/`` that has its name.
 
 ==============  ===================================================================
 ``recovery``    Restores a cluster that has lost its quorum or its data

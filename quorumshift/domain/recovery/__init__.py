@@ -2,7 +2,6 @@
 
 ``quorum_recovery`` plans for a cluster that is down: it restarts the best survivor alone, or else
 restores a snapshot. ``overwrite`` replaces the data of a working cluster with a snapshot.
-``launchers`` tells whether the tasks' launchers are too old for either.
 
 The operator confirms every plan, and ``usecases/recovery/recover.py`` carries it out.
 """
