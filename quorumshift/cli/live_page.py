@@ -19,7 +19,9 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qs, urlsplit
 
-from quorumshift.cli.service import Service, somebody, tell
+from quorumshift.cli.options import somebody
+from quorumshift.cli.output import tell
+from quorumshift.cli.service import Service
 from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, ApprovalPoint
 from quorumshift.domain.errors import InvalidRequest, QuorumshiftError
 from quorumshift.report.web.page import PageModel, add_handovers, render_html

@@ -11,7 +11,7 @@ from quorumshift.adopt.git_repository import find_github_name
 from quorumshift.adopt.github_workflow import Draft, connect_to_github
 from quorumshift.adopt.running_service import short_name
 from quorumshift.cli import questions
-from quorumshift.cli.service import default_configuration
+from quorumshift.cli.options import default_configuration
 from quorumshift.config import Configuration
 from quorumshift.config.inheritance import read_config_file
 from quorumshift.config.reading import load_for_comparison

@@ -1,13 +1,13 @@
-"""Prints a command's results, and detects what the terminal can display."""
+"""Prints a command's results and progress, and detects what the terminal can display."""
 
 import errno
 import io
 import os
 import sys
-from collections.abc import Mapping
-from typing import TextIO
+from collections.abc import Callable, Mapping
+from typing import Any, TextIO
 
-from quorumshift.domain.text import escape_and_colour
+from quorumshift.domain.text import as_json, escape_and_colour
 from quorumshift.report.wrapping import wrap_for_terminal
 
 
@@ -63,3 +63,18 @@ def supports_live_display(stream: TextIO) -> bool:
     from quorumshift.report.terminal import can_draw
 
     return can_draw(stream)
+
+
+def tell(text: str) -> None:
+    """Print progress on standard error, in one write, so that no other thread gets between."""
+    print(wrap_for_terminal(f"{text}\n", sys.stderr), end="", file=sys.stderr, flush=True)
+
+
+def put(form: str, document: Any, as_text: Callable[[], str]) -> None:
+    """Print the result on standard output, in the requested format."""
+    from quorumshift.domain.serialization import to_json
+
+    if form == "json":
+        print_result(as_json(to_json(document)))
+    else:
+        print_wrapped(as_text())

@@ -6,7 +6,8 @@ substitute, because the file may be another environment's.
 
 import sys
 
-from quorumshift.cli.service import Service, tell
+from quorumshift.cli.output import tell
+from quorumshift.cli.service import Service
 from quorumshift.domain.text import one_line
 
 NO_TERMINAL = "cannot ask for confirmation without a terminal; add --yes to skip the prompt"

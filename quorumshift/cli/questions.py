@@ -4,8 +4,8 @@ import re
 import sys
 from collections.abc import Callable
 
+from quorumshift.cli.output import tell
 from quorumshift.cli.prompts import has_terminal
-from quorumshift.cli.service import tell
 from quorumshift.config.deployment import Notifications
 from quorumshift.config.keys import get_key_fields, resolve_rule
 from quorumshift.config.load_balancer import LoadBalancer

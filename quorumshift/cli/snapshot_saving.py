@@ -3,7 +3,8 @@
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.functions import request_snapshot
 from quorumshift.adopt.backups import explain_missing_backup
-from quorumshift.cli.service import Service, tell
+from quorumshift.cli.output import tell
+from quorumshift.cli.service import Service
 from quorumshift.config import choices
 from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.ecs.volumes import keeps_data

@@ -15,10 +15,9 @@ import pytest
 from rich.text import Text
 
 from awsstage.core.world import EventLog
-from quorumshift.cli import service
 from quorumshift.cli.errors import ExitCode, report_exit, report_unexpected_error
 from quorumshift.cli.main import main
-from quorumshift.cli.output import print_result
+from quorumshift.cli.output import print_result, put, tell
 from quorumshift.cli.prompts import ask_yes_no
 from quorumshift.doctor import report as doctor
 from quorumshift.doctor.checks import Check as Finding
@@ -170,7 +169,7 @@ def test_execution_summary_history_table_and_json_escape_hostile_text(
     header, *rows = read_safe_output(capsys).splitlines()[-5:]  # each row has its description
     assert header.startswith("started")
     assert rows[:2] == rows[2:], "a word of one row makes no other row"
-    service.put("json", record, str)
+    put("json", record, str)
     assert json.loads(read_safe_output(capsys)) == to_json(record), "JSON tells what was said"
 
 
@@ -180,7 +179,7 @@ def test_timeline_entry_with_hostile_text_prints_as_a_single_line(
 ) -> None:
     news = replay_with_hostile_text(name).timeline.entries
     for one in news:
-        service.tell(records.format_entry(one))
+        tell(records.format_entry(one))
     assert len(read_safe_output(capsys).splitlines()) == len(news)
 
 
@@ -241,7 +240,7 @@ def test_verify_status_doctor_and_preview_output_escape_hostile_text(
     print_result(status.format_status_page(with_health(found, verdict=None)))
     groups = [Group("Raft", (Finding("health", CheckState.FAIL, HOSTILE, HOSTILE),))]
     print_result(doctor.as_text(groups))
-    service.put("json", doctor.as_json(groups), str)
+    put("json", doctor.as_json(groups), str)
     change = (Change("app.image", HOSTILE, HOSTILE),)
     seen = Preview(
         before=HOSTILE,
@@ -255,7 +254,7 @@ def test_verify_status_doctor_and_preview_output_escape_hostile_text(
         refusals=(HOSTILE,),
         notes=(HOSTILE,),
     )
-    service.tell(preview.format_preview_page(seen))
+    tell(preview.format_preview_page(seen))
     read_safe_output(capsys)
 
 

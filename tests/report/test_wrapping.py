@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from rich.cells import cell_len
 
-from quorumshift.cli.service import tell
+from quorumshift.cli.output import tell
 from quorumshift.report.tables import lay_out_rows
 from quorumshift.report.wrapping import (
     get_page_width,

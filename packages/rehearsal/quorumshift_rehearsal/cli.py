@@ -6,8 +6,8 @@ import sys
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode, add_debug, report_exit
-from quorumshift.cli.output import print_result
-from quorumshift.cli.service import add_web, tell
+from quorumshift.cli.options import add_web
+from quorumshift.cli.output import print_result, tell
 from quorumshift.domain.text import escape_control_characters
 from quorumshift_rehearsal.between_deployments import scenarios
 from quorumshift_rehearsal.command import arguments

@@ -36,7 +36,7 @@ from awsstage.ecr.images import registry
 from awsstage.ecs.engine import EcsEngine
 from awsstage.elb.engine import BalancerEngine
 from awsstage.server import EmbeddedAws, Engine
-from quorumshift.cli.service import default_configuration
+from quorumshift.cli.options import default_configuration
 from quorumshift.config import Configuration, load
 from quorumshift.config.keys import MANAGED
 from quorumshift.domain.cluster.observation import RaftRole

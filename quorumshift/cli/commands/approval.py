@@ -5,18 +5,13 @@ from functools import partial
 from typing import Any
 
 from quorumshift.cli.errors import ExitCode, report_exit
+from quorumshift.cli.options import add_audit_options, add_options, somebody
+from quorumshift.cli.output import put
 from quorumshift.cli.prompts import show_environment
-from quorumshift.cli.service import (
-    Service,
-    add_audit_options,
-    add_options,
-    put,
-    somebody,
-    with_service,
-)
+from quorumshift.cli.running import with_service
+from quorumshift.cli.service import Service
 from quorumshift.domain.deployment.approval import PAUSES
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.wiring.deployment import DeploymentWiring
 
 
 def add_approve(command: Any) -> None:
@@ -63,6 +58,7 @@ def _record_decision(service: Service, options: argparse.Namespace, *, approved:
     isn't waiting for an approval.
     """
     from quorumshift.report.model.results import Answer
+    from quorumshift.wiring.deployment import DeploymentWiring
 
     command = "approve" if approved else "reject"
     if hold := service.live.find_hold():

@@ -6,8 +6,8 @@ from typing import Any
 
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.missing_extras import BUILD_EXIT_CODES_HELP, run_module
-from quorumshift.cli.output import print_wrapped
-from quorumshift.cli.service import default_configuration, tell
+from quorumshift.cli.options import default_configuration
+from quorumshift.cli.output import print_wrapped, tell
 from quorumshift.domain.text import and_list
 
 _DEFAULT_FOLDERS = {"cdk": Path("cdk.out"), "terraform": Path("quorumshift-guard")}

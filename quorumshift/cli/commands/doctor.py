@@ -6,8 +6,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode
+from quorumshift.cli.options import add_options
 from quorumshift.cli.output import print_result
-from quorumshift.cli.service import Service, add_options, explained
+from quorumshift.cli.running import explained
+from quorumshift.cli.service import Service
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.text import as_json
 

@@ -9,7 +9,10 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.adapters.terminal import is_operators_terminal
 from quorumshift.cli.errors import ExitCode, report_exit
-from quorumshift.cli.service import Service, add_execution, add_options, put, with_service
+from quorumshift.cli.options import add_execution, add_options
+from quorumshift.cli.output import put
+from quorumshift.cli.running import with_service
+from quorumshift.cli.service import Service
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.report.wrapping import get_page_width
 

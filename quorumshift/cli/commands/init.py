@@ -13,8 +13,8 @@ from typing import Any
 from quorumshift import registry, starter
 from quorumshift.adopt import git_settings
 from quorumshift.cli.errors import ExitCode, add_debug, run_reporting_errors
-from quorumshift.cli.output import print_wrapped
-from quorumshift.cli.service import command_line, default_configuration, tell
+from quorumshift.cli.options import command_line, default_configuration
+from quorumshift.cli.output import print_wrapped, tell
 from quorumshift.domain.environments import is_protected
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest
 from quorumshift.domain.text import and_list, escape_control_characters

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift import registry
 from quorumshift.cli.errors import ExitCode, report_exit, run_reporting_errors
-from quorumshift.cli.output import print_result
-from quorumshift.cli.service import add_account, add_output, put, tell
+from quorumshift.cli.options import add_account, add_output
+from quorumshift.cli.output import print_result, put, tell
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.report.wrapping import get_page_width, wrap_with_prefix
 

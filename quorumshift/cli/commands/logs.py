@@ -8,8 +8,10 @@ from typing import Any
 
 from quorumshift.cli.durations import parse_duration_seconds
 from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.output import print_to_pipe
-from quorumshift.cli.service import Service, add_options, tell, with_service
+from quorumshift.cli.options import add_options
+from quorumshift.cli.output import print_to_pipe, tell
+from quorumshift.cli.running import with_service
+from quorumshift.cli.service import Service
 from quorumshift.domain.text import and_list, as_json
 
 PAUSE_SECONDS = 5.0

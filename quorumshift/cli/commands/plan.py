@@ -4,9 +4,10 @@ import argparse
 from typing import Any
 
 from quorumshift.cli.errors import ExitCode, report_exit, report_unexpected_error
-from quorumshift.cli.output import print_result
+from quorumshift.cli.options import add_options
+from quorumshift.cli.output import print_result, put
 from quorumshift.cli.prompts import show_environment
-from quorumshift.cli.service import Service, add_options, put
+from quorumshift.cli.service import Service
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest, ObservationFailed
 from quorumshift.report.read.modes import choose_forecaster
 from quorumshift.report.wrapping import get_page_width

@@ -4,8 +4,10 @@ import argparse
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode, run_reporting_errors
-from quorumshift.cli.output import print_result
-from quorumshift.cli.service import Service, add_account, add_which, explained, tell
+from quorumshift.cli.options import add_account, add_which
+from quorumshift.cli.output import print_result, tell
+from quorumshift.cli.running import explained
+from quorumshift.cli.service import Service
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.domain.text import as_json
 from quorumshift.report.wrapping import wrap_with_prefix

@@ -8,8 +8,11 @@ import secrets
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode, report_exit
+from quorumshift.cli.options import add_options
+from quorumshift.cli.output import put, tell
 from quorumshift.cli.prompts import NO_TERMINAL, confirm, has_terminal, show_environment
-from quorumshift.cli.service import Service, add_options, explained, put, tell
+from quorumshift.cli.running import explained
+from quorumshift.cli.service import Service
 
 if TYPE_CHECKING:
     from quorumshift.probe.questions import Finding, LeftoverResource

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift import registry
 from quorumshift.cli.errors import ExitCode, report_exit
-from quorumshift.cli.service import tell
+from quorumshift.cli.output import tell
 from quorumshift.domain.errors import InvalidRequest
 
 if TYPE_CHECKING:

@@ -15,8 +15,9 @@ from quorumshift import registry
 from quorumshift.cli.errors import ExitCode, report_exit, run_reporting_errors
 from quorumshift.cli.missing_extras import explain_how_to_install
 from quorumshift.cli.nested import run_nested
+from quorumshift.cli.options import add_account, add_output, command_line
+from quorumshift.cli.output import put, tell
 from quorumshift.cli.prompts import NO_TERMINAL, ask_yes_no, has_terminal
-from quorumshift.cli.service import add_account, add_output, command_line, put, tell
 from quorumshift.cli.signals import enable_interrupts
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.text import and_list

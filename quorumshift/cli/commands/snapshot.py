@@ -4,7 +4,10 @@ import argparse
 from typing import Any
 
 from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.service import Service, add_options, command_line, put, tell, with_service
+from quorumshift.cli.options import add_options, command_line
+from quorumshift.cli.output import put, tell
+from quorumshift.cli.running import with_service
+from quorumshift.cli.service import Service
 from quorumshift.domain.errors import InvalidRequest
 
 

@@ -5,7 +5,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.service import Service, add_options, put, tell, with_service
+from quorumshift.cli.options import add_options
+from quorumshift.cli.output import put, tell
+from quorumshift.cli.running import with_service
+from quorumshift.cli.service import Service
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.report.wrapping import get_page_width
 

@@ -12,18 +12,17 @@ from quorumshift.cli.commands.deploy import (
 )
 from quorumshift.cli.commands.watch import PAUSE_SECONDS, follow_execution
 from quorumshift.cli.errors import ExitCode, report_exit
-from quorumshift.cli.service import (
+from quorumshift.cli.options import (
     CODES,
-    Service,
     add_audit_options,
     add_execution,
     add_options,
     add_wait,
     add_web,
-    put,
-    tell,
-    with_service,
 )
+from quorumshift.cli.output import put, tell
+from quorumshift.cli.running import with_service
+from quorumshift.cli.service import Service
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.domain.request.request import FOR_ROLLBACK, PREVIOUS
 from quorumshift.report.read.modes import choose_forecaster

@@ -6,8 +6,10 @@ from typing import Any
 
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.missing_extras import explain_how_to_install
-from quorumshift.cli.output import print_result
-from quorumshift.cli.service import Service, add_options, put, with_service
+from quorumshift.cli.options import add_options
+from quorumshift.cli.output import print_result, put
+from quorumshift.cli.running import with_service
+from quorumshift.cli.service import Service
 from quorumshift.domain.errors import InvalidRequest
 
 

@@ -14,17 +14,10 @@ from typing import TYPE_CHECKING, Any, Protocol
 from quorumshift.adapters.terminal import is_operators_terminal
 from quorumshift.cli.durations import parse_duration_seconds
 from quorumshift.cli.errors import ExitCode, exit_code_for, report_exit
-from quorumshift.cli.output import print_result, supports_live_display
-from quorumshift.cli.service import (
-    CODES,
-    Service,
-    add_execution,
-    add_options,
-    add_web,
-    explained,
-    put,
-    tell,
-)
+from quorumshift.cli.options import CODES, add_execution, add_options, add_web
+from quorumshift.cli.output import print_result, put, supports_live_display, tell
+from quorumshift.cli.running import explained
+from quorumshift.cli.service import Service
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.errors import InvalidRequest, Transient
 from quorumshift.domain.log_excerpt import quote_lines

@@ -31,7 +31,9 @@ from quorumshift.cli.commands.install.settings import report_or_deploy_settings
 from quorumshift.cli.commands.install.stranding import check_not_stranded
 from quorumshift.cli.commands.install.waiting import advise, wait_for_cluster
 from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.service import Service, command_line, somebody, tell
+from quorumshift.cli.options import command_line, somebody
+from quorumshift.cli.output import tell
+from quorumshift.cli.service import Service
 from quorumshift.cli.snapshot_saving import back_up_installation
 from quorumshift.cli.stored_configuration import find_changed_keys, find_stored_configuration
 from quorumshift.doctor.snapshot_access import why_backups_would_leak

@@ -5,7 +5,8 @@ import shlex
 from quorumshift.adapters.aws.installed_services import InstalledService, list_guards
 from quorumshift.cli.commands import doctor
 from quorumshift.cli.commands.install.new_service import explain_missing_recipient
-from quorumshift.cli.service import Service, tell
+from quorumshift.cli.output import tell
+from quorumshift.cli.service import Service
 from quorumshift.doctor.report import format_problems
 from quorumshift.doctor.risks import classify_failures
 from quorumshift.domain.text import and_list

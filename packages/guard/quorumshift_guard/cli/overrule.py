@@ -5,16 +5,11 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.durations import parse_duration_seconds
 from quorumshift.cli.errors import ExitCode, report_exit
+from quorumshift.cli.options import add_audit_options, add_options, somebody
+from quorumshift.cli.output import put, tell
 from quorumshift.cli.prompts import NO_TERMINAL, confirm, has_terminal, show_environment
-from quorumshift.cli.service import (
-    Service,
-    add_audit_options,
-    add_options,
-    put,
-    somebody,
-    tell,
-    with_service,
-)
+from quorumshift.cli.running import with_service
+from quorumshift.cli.service import Service
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.request import to_description
 from quorumshift_guard.report.access import get_deployments

@@ -16,8 +16,10 @@ from quorumshift.cli.commands.replace import (
 )
 from quorumshift.cli.commands.watch import show_progress
 from quorumshift.cli.errors import ExitCode, report_exit
+from quorumshift.cli.options import somebody
+from quorumshift.cli.output import tell
 from quorumshift.cli.prompts import confirm, show_environment
-from quorumshift.cli.service import Service, somebody, tell
+from quorumshift.cli.service import Service
 from quorumshift.domain.cluster.observation import ClusterObservation, Node
 from quorumshift.report.render.rows import format_labelled_rows
 

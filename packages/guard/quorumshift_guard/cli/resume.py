@@ -8,18 +8,18 @@ from typing import TYPE_CHECKING, Any
 from quorumshift.cli.commands.deploy import build_execution_name, launch
 from quorumshift.cli.commands.watch import add_timeout, print_execution_result
 from quorumshift.cli.errors import ExitCode, report_exit
-from quorumshift.cli.prompts import NO_TERMINAL, confirm, has_terminal, show_environment
-from quorumshift.cli.service import (
+from quorumshift.cli.options import (
     CODES,
-    Service,
     add_audit_options,
     add_options,
     add_wait,
     add_web,
     somebody,
-    tell,
-    with_service,
 )
+from quorumshift.cli.output import tell
+from quorumshift.cli.prompts import NO_TERMINAL, confirm, has_terminal, show_environment
+from quorumshift.cli.running import with_service
+from quorumshift.cli.service import Service
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.request.request import to_description

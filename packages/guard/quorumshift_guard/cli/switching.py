@@ -6,7 +6,9 @@ The update removes the guard's permission to unlock tasks, so ``install`` unlock
 import contextlib
 from collections.abc import Iterator
 
-from quorumshift.cli.service import Service, somebody, tell
+from quorumshift.cli.options import somebody
+from quorumshift.cli.output import tell
+from quorumshift.cli.service import Service
 from quorumshift.install.stacks import StackFailed
 from quorumshift_guard.cli.overrule import build_overruler
 from quorumshift_guard.report.access import get_reader

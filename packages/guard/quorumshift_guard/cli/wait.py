@@ -11,7 +11,10 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.commands.watch import add_timeout, show_progress
 from quorumshift.cli.errors import ExitCode, report_exit
-from quorumshift.cli.service import CODES, Service, add_options, put, somebody, tell, with_service
+from quorumshift.cli.options import CODES, add_options, somebody
+from quorumshift.cli.output import put, tell
+from quorumshift.cli.running import with_service
+from quorumshift.cli.service import Service
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift_guard.cli import waiting
 from quorumshift_guard.report.access import get_reader

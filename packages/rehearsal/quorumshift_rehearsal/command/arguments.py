@@ -7,7 +7,7 @@ import typing
 from pathlib import Path
 from typing import Any
 
-from quorumshift.cli.service import default_configuration
+from quorumshift.cli.options import default_configuration
 from quorumshift.config import load
 from quorumshift_rehearsal import CODEDEPLOY, ENGINES, ROLLING
 from quorumshift_rehearsal.between_deployments.scenarios import Scenario, Trigger, parse_scenario

@@ -6,8 +6,11 @@ from typing import Any
 
 from quorumshift import registry
 from quorumshift.cli.errors import ExitCode, report_exit
+from quorumshift.cli.options import add_options
+from quorumshift.cli.output import tell
 from quorumshift.cli.prompts import NO_TERMINAL, has_terminal
-from quorumshift.cli.service import Service, add_options, explained, tell
+from quorumshift.cli.running import explained
+from quorumshift.cli.service import Service
 from quorumshift.domain.errors import InvalidRequest
 
 

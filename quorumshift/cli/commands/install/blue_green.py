@@ -28,7 +28,9 @@ from quorumshift.cli.commands.install.recreate import describe_deleted, explain_
 from quorumshift.cli.commands.install.settings import report_or_deploy_settings
 from quorumshift.cli.commands.install.waiting import ClusterStatus, advise, wait_for_cluster
 from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.service import Service, command_line, tell
+from quorumshift.cli.options import command_line
+from quorumshift.cli.output import tell
+from quorumshift.cli.service import Service
 from quorumshift.cli.snapshot_saving import back_up_installation
 from quorumshift.cli.stored_configuration import find_changed_keys
 from quorumshift.config.clients import warn_of_rule_quota

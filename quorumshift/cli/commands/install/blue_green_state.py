@@ -4,7 +4,9 @@ import copy
 
 from quorumshift.cli.commands.install.installer import Installer
 from quorumshift.cli.environments import InstalledEnvironment, check_environment
-from quorumshift.cli.service import Service, command_line, tell
+from quorumshift.cli.options import command_line
+from quorumshift.cli.output import tell
+from quorumshift.cli.service import Service
 from quorumshift.config.effects import read_checked_keys
 from quorumshift.doctor.inventory import list_stack_names
 from quorumshift.domain.environments import STATED_NAME_OUTPUT

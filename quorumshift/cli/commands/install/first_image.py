@@ -12,7 +12,8 @@ import uuid
 from quorumshift.adapters import clock
 from quorumshift.adapters.aws.codebuild import CodeBuilds
 from quorumshift.cli.commands.install.installer import Installer
-from quorumshift.cli.service import command_line, tell
+from quorumshift.cli.options import command_line
+from quorumshift.cli.output import tell
 from quorumshift.domain.errors import BuildFailed
 from quorumshift.domain.request.builds import BuildStatus, describe_build_failure
 from quorumshift.install.assembly import FIRST_IMAGE_SOURCE, Stack

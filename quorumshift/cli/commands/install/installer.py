@@ -13,8 +13,9 @@ from quorumshift.adapters.aws.installed_services import read_installed_service
 from quorumshift.cli.commands.install.task_watcher import TaskWatcher
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.missing_extras import run_module
+from quorumshift.cli.output import put, tell
 from quorumshift.cli.prompts import ask_yes_no, format_prompt, show_environment
-from quorumshift.cli.service import Service, put, tell
+from quorumshift.cli.service import Service
 from quorumshift.cli.stored_configuration import format_changed_keys
 from quorumshift.domain.errors import InvalidRequest, Transient
 from quorumshift.domain.releases import VERSION

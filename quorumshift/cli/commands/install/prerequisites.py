@@ -4,7 +4,7 @@ provider and its first image. Other services may share these, so ``uninstall`` k
 from quorumshift.cli.commands.install.first_image import build_first_image, delete_build_stack
 from quorumshift.cli.commands.install.installer import Installer
 from quorumshift.cli.commands.install.starting_image import StartingImage
-from quorumshift.cli.service import tell
+from quorumshift.cli.output import tell
 from quorumshift.config.github_trust import AUDIENCE, ISSUER
 from quorumshift.doctor.account import find_github_provider
 from quorumshift.doctor.queries import look_up

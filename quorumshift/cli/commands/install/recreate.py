@@ -9,7 +9,8 @@ from collections.abc import Sequence
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.cli.commands.install.installer import Installer
 from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.service import Service, tell
+from quorumshift.cli.output import tell
+from quorumshift.cli.service import Service
 from quorumshift.config.settings import bootstrap_table
 from quorumshift.doctor import inventory
 from quorumshift.doctor.inventory import StackResource, find_deleted

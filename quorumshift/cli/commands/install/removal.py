@@ -19,7 +19,8 @@ from quorumshift.cli.commands.install.first_image import delete_bucket
 from quorumshift.cli.commands.install.installer import SLOW_DELETION_NOTE, Installer
 from quorumshift.cli.commands.install.stranding import check_not_stranded
 from quorumshift.cli.commands.install.unfinished import has_never_served
-from quorumshift.cli.service import Service, tell
+from quorumshift.cli.output import tell
+from quorumshift.cli.service import Service
 from quorumshift.cli.snapshot_saving import describe_final_snapshot, save_snapshot
 from quorumshift.domain.errors import InvalidRequest, MissingResource, ObservationFailed
 from quorumshift.domain.recovery.quorum_recovery import WriteStop

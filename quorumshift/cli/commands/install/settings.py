@@ -9,7 +9,8 @@ import sys
 
 from quorumshift.cli.commands import deploy
 from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.service import Service, command_line
+from quorumshift.cli.options import command_line
+from quorumshift.cli.service import Service
 from quorumshift.report.read.status import describe_pending_settings
 from quorumshift.usecases.deployment.stack_settings import APPLY_COMMAND, StackSettings
 

@@ -13,7 +13,8 @@ from typing import Any
 
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.client import paginate
-from quorumshift.cli.service import Service, tell
+from quorumshift.cli.output import tell
+from quorumshift.cli.service import Service
 from quorumshift.config.folders import find_build_root
 from quorumshift.doctor.queries import look_up
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed

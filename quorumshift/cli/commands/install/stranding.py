@@ -1,6 +1,7 @@
 """Keeps ``uninstall`` from leaving a cluster that no new task can join."""
 
-from quorumshift.cli.service import Service, command_line
+from quorumshift.cli.options import command_line
+from quorumshift.cli.service import Service
 from quorumshift.config import Configuration
 from quorumshift.config.keys import MANAGED
 from quorumshift.install.changes import Obstacle

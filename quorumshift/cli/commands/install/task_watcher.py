@@ -6,7 +6,9 @@ import shlex
 from quorumshift.adapters.aws.account import cli_options
 from quorumshift.adapters.aws.formation import read_task_log
 from quorumshift.adapters.terminal import is_operators_terminal
-from quorumshift.cli.service import Service, command_line, tell
+from quorumshift.cli.options import command_line
+from quorumshift.cli.output import tell
+from quorumshift.cli.service import Service
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.errors import ObservationFailed, Transient
 from quorumshift.domain.text import escape_control_characters

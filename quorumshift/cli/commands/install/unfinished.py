@@ -4,7 +4,7 @@ Such a stack is either still waiting for the service's first tasks, or has been 
 """
 
 from quorumshift.cli.commands.install.installer import Installer
-from quorumshift.cli.service import tell
+from quorumshift.cli.output import tell
 from quorumshift.install import creation
 from quorumshift.install.changes import Obstacle
 from quorumshift.install.service_stacks import ServiceStacks

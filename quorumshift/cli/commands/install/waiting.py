@@ -8,7 +8,9 @@ from quorumshift.adapters import clock
 from quorumshift.adapters.aws.functions import invoke_function
 from quorumshift.cli.commands.install.installer import Installer
 from quorumshift.cli.commands.install.task_watcher import explain_how_to_start_over
-from quorumshift.cli.service import Service, command_line, tell
+from quorumshift.cli.options import command_line
+from quorumshift.cli.output import tell
+from quorumshift.cli.service import Service
 from quorumshift.domain.cluster.observation import RaftRole, quorum
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.reconciler.gaps import RESTORE_UNFINISHED, ProtectionGap

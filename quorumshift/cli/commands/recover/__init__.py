@@ -20,7 +20,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode, report_exit
-from quorumshift.cli.service import Service, add_options, explained, tell
+from quorumshift.cli.options import add_options
+from quorumshift.cli.output import tell
+from quorumshift.cli.running import explained
+from quorumshift.cli.service import Service
 from quorumshift.config.keys import STATIC
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 

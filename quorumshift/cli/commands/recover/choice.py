@@ -11,7 +11,8 @@ from pathlib import Path
 
 from quorumshift.adapters.aws.account import cli_options
 from quorumshift.cli.commands.recover.output import build_recover_command, build_restore_command
-from quorumshift.cli.service import Service, tell
+from quorumshift.cli.output import tell
+from quorumshift.cli.service import Service
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.snapshots.occasions import build_copy_location
 from quorumshift.report.read.snapshots import fetch_bucket_name

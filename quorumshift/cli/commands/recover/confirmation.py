@@ -3,8 +3,9 @@
 import argparse
 import sys
 
+from quorumshift.cli.output import tell
 from quorumshift.cli.prompts import ask_yes_no, format_prompt, has_terminal, show_environment
-from quorumshift.cli.service import Service, tell
+from quorumshift.cli.service import Service
 from quorumshift.domain.recovery.quorum_recovery import RecoveryPlan
 from quorumshift.report.render.recovery import format_recovery_page
 

@@ -4,7 +4,8 @@ import argparse
 import shlex
 from dataclasses import replace
 
-from quorumshift.cli.service import command_line, put
+from quorumshift.cli.options import command_line
+from quorumshift.cli.output import put
 from quorumshift.domain.recovery.quorum_recovery import Recovered, RecoveryDecision, RecoveryPlan
 from quorumshift.report.render.recovery import format_recovery_page
 from quorumshift.report.render.snapshots import format_restore_page, format_snapshot_list

@@ -125,8 +125,8 @@ class Terminal:
         words = shlex.split(command)[1:]
         screen, keyboard = _Screen(), _Screen(f"y\n{NAME}\n" if confirms else "n\n")
         with (
-            mock.patch("quorumshift.cli.service.Service", self._build_service),
-            mock.patch("quorumshift.cli.service.enable_interrupts"),
+            mock.patch("quorumshift.cli.running.Service", self._build_service),
+            mock.patch("quorumshift.cli.running.enable_interrupts"),
             _leave_out_aws(self._bench),
             mock.patch.dict("os.environ", COLUMNS="200"),
             mock.patch("sys.stdin", keyboard),
