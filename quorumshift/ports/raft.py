@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Protocol
 
+from quorumshift.domain.cluster.abilities import Ability
 from quorumshift.domain.cluster.observation import RaftView, Task
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import Transient
@@ -27,6 +28,10 @@ class RaftControl(Protocol):
     """
 
     dialect: Capabilities
+
+    @property
+    def abilities(self) -> frozenset[Ability]:
+        """The optional interfaces that this client implements (see ``ServerKind.abilities``)."""
 
     def observe(self, addresses: Sequence[str]) -> RaftView:
         """Read the member list and each node's status, querying all addresses in parallel. Never

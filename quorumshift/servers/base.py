@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
+    from quorumshift.domain.cluster.abilities import Ability
     from quorumshift.domain.cluster.policy import Capabilities, Finding
     from quorumshift.domain.ecs.task_definitions import Container, Definition
     from quorumshift.domain.handover.steps import StepKind
@@ -100,6 +101,9 @@ class ServerKind:
     several Raft groups, this describes the group that holds the member list, and the client reports
     problems in the others as ``MemberStatus.alarms``.
     """
+    abilities: frozenset[Ability] = frozenset()
+    """The optional interfaces that the kind's client implements. Callers read the client's own
+    ``abilities``, because a configuration may select a client that has fewer."""
     required_variables: Mapping[str, str] = MappingProxyType({})
     """The environment variables and values that stop a new node from making itself a voter."""
 

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, cast
 
+from quorumshift.domain.cluster.abilities import Ability
 from quorumshift.wiring import TABLE_SECONDS, Wiring
 from quorumshift.wiring.backups import BackupWiring
 from quorumshift.wiring.cluster import ClusterWiring
@@ -86,7 +87,7 @@ class RecoveryWiring:
         shared = self.shared
         if not (shared.settings.snapshots and shared.settings.recovery_port):
             return None
-        can_inspect = hasattr(shared.raft, "read_snapshot_version")
+        can_inspect = Ability.INSPECT_SNAPSHOTS in shared.raft.abilities
         inspector = cast("RestoreInspector", shared.raft) if can_inspect else None
         port = RecoveryPort(shared.settings.recovery_port)
         fetch_restored = port.fetch_restored_checksums if shared.server_kind.is_own_code else None
@@ -107,7 +108,7 @@ class RecoveryWiring:
         )
 
         shared, tasks = self.shared, self.recovery_port
-        if not (tasks and shared.settings.snapshots and hasattr(shared.raft, "fence")):
+        if not (tasks and shared.settings.snapshots and Ability.FENCE in shared.raft.abilities):
             return None
         return Overwriter(
             observer=shared.observer,

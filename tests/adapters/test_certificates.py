@@ -63,7 +63,7 @@ def find_causes(port, **credentials):
     access = Access(lambda: NodeCredentials(**credentials), tls=True)
     node = Node(LOCALHOST, Colour.BLUE, RaftRole.NON_MEMBER, task="arn")
     cluster = ClusterObservation(time.time(), (node,), 1, MemberListSource.UNKNOWN)
-    warnings = ClusterWarnings(SimpleNamespace(), NodeCertificates(access, port))
+    warnings = ClusterWarnings(SimpleNamespace(abilities=()), NodeCertificates(access, port))
     return [warning.cause for warning in warnings.find(lambda: cluster)]
 
 

@@ -8,6 +8,7 @@ import pytest
 import tasks.wiring
 from quorumshift.adapters.aws.account import Account
 from quorumshift.cli.main import main
+from quorumshift.domain.cluster.abilities import Ability
 from quorumshift.domain.cluster.replica_consistency import Reading, compare_readings
 from tasks import observe
 from tests.config.files import PLAIN_HTTP_TOML
@@ -39,5 +40,6 @@ def test_verify_fails_only_if_the_members_data_hashes_differ(
     world.answer("lambda.invoke", invoke)
     monkeypatch.setattr(Account, "client", lambda _, name, *more: tasks.wiring.client(name))
     monkeypatch.setattr(FaultyRaft, "compare", compared, raising=False)
+    monkeypatch.setattr(FaultyRaft, "abilities", {Ability.COMPARE})
     assert main(["verify", "--config", str(file)]) == code
     assert said in " ".join(capsys.readouterr().out.split())

@@ -220,6 +220,8 @@ class _BotocoreClient:
 class FaultyRaft:
     """A ``ports.RaftControl`` whose calls can fail. ``healthy`` counts the voters that are up."""
 
+    abilities = frozenset()
+
     def __init__(self, calls: Calls, dialect: Capabilities, healthy: Callable[[], int]) -> None:
         self.dialect = dialect
         self._calls = calls

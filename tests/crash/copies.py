@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from quorumshift.domain.cluster.abilities import Ability
 from quorumshift.domain.cluster.replica_consistency import (
     Reading,
     build_unknown_comparison,
@@ -81,6 +82,8 @@ class WithCopies:
 
 class _ComparingRaft:
     """Wraps a Raft adapter, so that it reports the damage that ``WithCopies`` describes."""
+
+    abilities = frozenset({Ability.COMPARE})
 
     def __init__(self, raft, world):
         self._raft, self._world = raft, world

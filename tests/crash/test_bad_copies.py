@@ -5,6 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from quorumshift.domain.cluster.abilities import Ability
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
@@ -87,6 +88,8 @@ class OwnServer(Scripted):
 
 
 class _OwnRaft:
+    abilities = frozenset({Ability.COMPARE})
+
     def __init__(self, raft, world):
         self._raft, self._world = raft, world
         self.dialect = replace(raft.dialect, has_own_snapshots=True)

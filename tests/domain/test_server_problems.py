@@ -101,7 +101,7 @@ def test_a_restart_alerts_once_and_again_only_when_the_count_doubles(monkeypatch
     observations = (cluster(servers={"b1": ServerState(restarts=count)}) for count in restarts)
     record = SimpleNamespace(was_sent=sent.__contains__, claim=sent.add)
     reports = SimpleNamespace(
-        warnings=ClusterWarnings(raft=None, is_own_code=True),
+        warnings=ClusterWarnings(SimpleNamespace(abilities=()), is_own_code=True),
         alerter=Alerter("orders", SimpleNamespace(notify=notices.append), record),
     )
     app = SimpleNamespace(

@@ -25,6 +25,7 @@ class MemoryRaft:
     ``learners``: the maximum number of learners.
     """
 
+    abilities = frozenset()
     dialect = Capabilities(
         name="memory",
         learners_at_a_time=1,

@@ -3,6 +3,7 @@
 import pytest
 
 from guard_tests.simulations.terminal import terminal
+from quorumshift.domain.cluster.abilities import Ability
 from quorumshift.domain.cluster.warnings import DatabaseUsage, warn_of_low_space
 from tests.crash.calls import FaultyRaft
 
@@ -19,6 +20,7 @@ def percents(monkeypatch):
         return [DatabaseUsage(*pair, 2 * GIB) for pair in zip(addresses, sizes, strict=False)]
 
     monkeypatch.setattr(FaultyRaft, "fetch_usage", fetch_usage, raising=False)
+    monkeypatch.setattr(FaultyRaft, "abilities", {Ability.REPORT_USAGE})
     return used
 
 

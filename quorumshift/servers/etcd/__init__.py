@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from types import ModuleType
 from typing import TYPE_CHECKING
 
+from quorumshift.domain.cluster.abilities import Ability
 from quorumshift.domain.cluster.policy import Capabilities, Finding
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.servers.base import NodeApi, ServerKind
@@ -39,6 +40,9 @@ class Etcd(ServerKind):
 
     # Running
 
+    abilities = frozenset(
+        {Ability.COMPARE, Ability.FENCE, Ability.INSPECT_SNAPSHOTS, Ability.REPORT_USAGE}
+    )
     full_capabilities = Capabilities(
         name=name,
         learners_at_a_time=1,

@@ -90,6 +90,8 @@ class EtcdRaft(HttpMembershipClient):
     admitted as ``127.0.0.1``.
     """
 
+    abilities = KIND.abilities
+
     def __init__(
         self,
         client: EtcdClient | None = None,

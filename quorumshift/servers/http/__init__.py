@@ -3,6 +3,7 @@
 from typing import TYPE_CHECKING
 
 from quorumshift.config.keys import STATIC
+from quorumshift.domain.cluster.abilities import Ability
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.servers.base import NodeApi, ServerKind
@@ -23,6 +24,7 @@ class Http(ServerKind):
 
     # Running
 
+    abilities = frozenset({Ability.COMPARE, Ability.FENCE})
     full_capabilities = Capabilities(
         name=name,
         learners_at_a_time=1,

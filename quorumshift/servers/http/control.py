@@ -34,6 +34,7 @@ from quorumshift.adapters.connection import (
     speaks_tls,
 )
 from quorumshift.adapters.http import JsonResponse, post
+from quorumshift.domain.cluster.abilities import Ability
 from quorumshift.domain.cluster.observation import (
     REFUSED_SNAPSHOT,
     MemberListSource,
@@ -108,6 +109,8 @@ class HttpRaft(HttpMembershipClient):
     however many nodes are unreachable.
     ``dialect``: what the service's Raft can do.
     """
+
+    abilities: frozenset[Ability] = frozenset()  # a mapped API has none of the kind's
 
     def __init__(
         self,

@@ -16,6 +16,7 @@ from quorumshift.domain.cluster.unfinished_restore import Fence
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.text import and_list
 from quorumshift.servers.changes import RETRY_ADVICE, explain_missing_leader
+from quorumshift.servers.http import KIND
 from quorumshift.servers.http.checksums import Checksum, compare_checksums
 from quorumshift.servers.http.control import HttpRaft, HttpStatus
 from quorumshift.servers.http.hold import HOLD, Note, build_hold
@@ -28,6 +29,7 @@ _POLL_SECONDS = 0.05
 class StandardRaft(HttpRaft):
     """Implements ``ports.raft.Comparing`` and ``ports.raft.Fencing``."""
 
+    abilities = KIND.abilities
     comparison_seconds = 20.0
     """How long the nodes may take to compute their checksums."""
 

@@ -104,6 +104,7 @@ class SnaketronRaft:
     """
 
     dialect: Capabilities = KIND.full_capabilities
+    abilities = KIND.abilities
 
     def __init__(
         self, port: int = 50051, timeout: float = 1.0, registry: NodeRegistry | None = None

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import cast
 
+from quorumshift.domain.cluster.abilities import Ability
 from quorumshift.domain.cluster.credentials import (
     warn_of_expiry,
     warn_of_replaced_ca,
@@ -36,7 +37,7 @@ class ClusterWarnings:
     def find(self, observe: Callable[[], ClusterObservation]) -> tuple[ClusterWarning, ...]:
         """Return the warnings, most urgent first. ``observe`` is only called if a check needs it.
         Raises ``Transient``."""
-        has_quota = hasattr(self.raft, "fetch_usage")
+        has_quota = Ability.REPORT_USAGE in self.raft.abilities
         is_own_code = self.is_own_code or self.wants_checksums
         if not (has_quota or self.certificates or self.tasks or is_own_code):
             return ()

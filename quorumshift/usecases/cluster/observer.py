@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from typing import Self, TypeVar, cast
 
+from quorumshift.domain.cluster.abilities import Ability
 from quorumshift.domain.cluster.data_loss import protect_data
 from quorumshift.domain.cluster.degraded import (
     excuse_full_database,
@@ -65,12 +66,12 @@ def compare_copies(
 ) -> Comparison | None:
     """Compare the copies of the healthy voters; ``None``: this server kind compares nothing (see
     ``ports.raft.Comparing``). The others are left out, so that they can still be replaced."""
-    if (compare := getattr(raft, "compare", None)) is None:
+    if Ability.COMPARE not in raft.abilities:
         return None
     health = evaluate_health(seen, policy)
     if not health.healthy:
         return build_unknown_comparison("No voter is healthy")
-    return compare(sorted(node.address for node in health.healthy))
+    return cast("Comparing", raft).compare(sorted(node.address for node in health.healthy))
 
 
 class HealthWait:
@@ -228,7 +229,7 @@ class Observer(HealthWait):
     @property
     def compares(self) -> bool:
         """Whether the server kind can compare its members' copies."""
-        return hasattr(self._raft, "compare")
+        return Ability.COMPARE in self._raft.abilities
 
     def compare(self, seen: ClusterObservation) -> Comparison | None:
         """See :func:`compare_copies`."""
@@ -242,7 +243,7 @@ class Observer(HealthWait):
     def of_roster(self, roster: Roster) -> ClusterObservation:
         """Ask the nodes of tasks that are listed already."""
         at = self.clock.now()
-        if hasattr(self._raft, "observe_tasks"):
+        if Ability.OBSERVE_TASKS in self._raft.abilities:
             view = cast("Ready", self._raft).observe_tasks(roster.tasks)
             # Until it has gone, the server may count on its copies, or give it more.
             view = replace(view, incomplete=tuple(f"{at} is stopping." for at in roster.stopping))

@@ -32,6 +32,8 @@ class Groups:
 
 @dataclass
 class ToyRaft:
+    abilities = frozenset()
+
     dialect: Capabilities
     port: int
     replicas: int

@@ -89,7 +89,7 @@ def test_a_node_that_aws_will_stop_anyway_is_still_replaced():
 
 @SITUATIONS
 def test_a_warning_says_why(lacks_checksum, declines_backups, is_kept):
-    warnings = ClusterWarnings(raft=None, wants_checksums=not declines_backups)
+    warnings = ClusterWarnings(SimpleNamespace(abilities=()), wants_checksums=not declines_backups)
     found = warnings.find(lambda: observe(lacks_checksum))
     assert [warning.code for warning in found] == [NO_CHECKSUMS] * is_kept
 
@@ -98,7 +98,7 @@ def test_the_alert_is_not_repeated_on_later_days(monkeypatch):
     sent, notices = set(), []
     record = SimpleNamespace(was_sent=sent.__contains__, claim=sent.add)
     reports = SimpleNamespace(
-        warnings=ClusterWarnings(raft=None, wants_checksums=True),
+        warnings=ClusterWarnings(SimpleNamespace(abilities=()), wants_checksums=True),
         alerter=Alerter("orders", SimpleNamespace(notify=notices.append), record),
     )
     app = SimpleNamespace(

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from quorumshift.config.keys import LEARNERS, STATIC, TRANSFER, ConfigExtension
+from quorumshift.domain.cluster.abilities import Ability
 from quorumshift.domain.cluster.policy import Capabilities, Finding
 from quorumshift.servers.base import NodeApi, ServerKind
 
@@ -73,6 +74,7 @@ class AutopilotKind(ServerKind):
     rejoins_on_empty_disk = False  # at its old address it votes at once, without its log
     has_raft_check = True
     gossips = True
+    abilities = frozenset({Ability.COMPARE})
 
     def __init__(self) -> None:
         self.full_capabilities = Capabilities(

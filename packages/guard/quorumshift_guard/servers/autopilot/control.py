@@ -60,6 +60,7 @@ class AutopilotRaft:
         managed: bool = True,
     ) -> None:
         self.dialect = dialect
+        self.abilities = kind.abilities
         self._kind = kind
         transfers = dialect.leadership_transfer
         self._agents = Agents(kind, port, access, managed=managed, transfers=transfers)

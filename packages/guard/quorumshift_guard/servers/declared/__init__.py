@@ -7,6 +7,7 @@ that it never has two nodes down, but can't observe a quorum or the data's repli
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from quorumshift.domain.cluster.abilities import Ability
 from quorumshift.domain.cluster.policy import Capabilities, Finding
 from quorumshift.servers.base import ServerKind
 
@@ -38,6 +39,7 @@ class Declared(ServerKind):
 
     # Running
 
+    abilities = frozenset({Ability.OBSERVE_TASKS})
     full_capabilities = Capabilities(
         name=name,
         learners_at_a_time=0,

@@ -37,6 +37,7 @@ from quorumshift.domain.cluster.observation import (
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.mapping import PLACEHOLDER, fill_path, parse_request_template
+from quorumshift_guard.servers.declared import KIND
 from quorumshift_guard.servers.declared.config import QUERY_KEYS, Declaration
 from quorumshift_guard.servers.declared.http_checks import HttpCheck
 from quorumshift_guard.servers.declared.members import (
@@ -93,6 +94,7 @@ class _NodeResult(NamedTuple):
 class DeclaredNodes:
     """Implements ``ports.RaftControl`` and ``ports.raft.Ready``. A node's id is its address."""
 
+    abilities = KIND.abilities
     table: Declaration
     port: int
     access: Access

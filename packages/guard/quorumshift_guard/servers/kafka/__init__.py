@@ -10,6 +10,7 @@ it treats a declared server's: the adapter reports whether it is ready, and whet
 from collections.abc import Collection, Iterable, Mapping
 from typing import TYPE_CHECKING
 
+from quorumshift.domain.cluster.abilities import Ability
 from quorumshift.domain.cluster.policy import Capabilities, Finding
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.servers.base import ServerKind
@@ -36,6 +37,7 @@ class Kafka(ServerKind):
 
     # Running
 
+    abilities = frozenset({Ability.OBSERVE_TASKS})
     full_capabilities = Capabilities(
         name=name,
         learners_at_a_time=0,

@@ -11,6 +11,7 @@ from quorumshift.domain.cluster.observation import Colour, RaftView, Task
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.servers.statuses import view_if_unqueryable
+from quorumshift_guard.servers.kafka import KIND
 from quorumshift_guard.servers.kafka.client import KafkaClient
 from quorumshift_guard.servers.kafka.connection import Denied, Unusable
 from quorumshift_guard.servers.kafka.model import (
@@ -31,6 +32,8 @@ stale, so a replica counts as in sync only if both list it."""
 
 class KafkaNodes:
     """Implements ``ports.RaftControl`` for reading only. It refuses every membership change."""
+
+    abilities = KIND.abilities
 
     def __init__(self, client: KafkaClient, dialect: Capabilities) -> None:
         self.dialect = dialect

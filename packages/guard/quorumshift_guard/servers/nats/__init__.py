@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable
 from types import ModuleType
 from typing import TYPE_CHECKING
 
+from quorumshift.domain.cluster.abilities import Ability
 from quorumshift.domain.cluster.policy import Capabilities, Finding, Policy
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.servers.base import NodeApi, ServerKind
@@ -26,6 +27,7 @@ class Nats(ServerKind):
 
     # Running
 
+    abilities = frozenset({Ability.COMPARE})
     full_capabilities = Capabilities(
         name=name,
         learners_at_a_time=0,

@@ -80,6 +80,7 @@ class NatsRaft:
     """
 
     dialect = KIND.full_capabilities
+    abilities = KIND.abilities
 
     def __init__(
         self, client: NatsClient, trailing: int, *, managed: bool, known: Sequence[str] = ()

@@ -33,6 +33,7 @@ from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.changes import RETRY_ADVICE
 from quorumshift.servers.statuses import UnreachableReason, normalize_ip, view_if_unqueryable
+from quorumshift_guard.servers.vault import KIND
 from quorumshift_guard.servers.vault.client import (
     RAFT,
     REQUEST_SECONDS,
@@ -80,6 +81,8 @@ _PARSE_ERRORS = (KeyError, TypeError, ValueError, AttributeError)
 class VaultRaft:
     """Implements ``ports.CheckedRaft``. ``managed`` means managed membership. ``known`` has extra
     addresses at which a change looks for the active node."""
+
+    abilities = KIND.abilities
 
     def __init__(
         self,

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from quorumshift.config.keys import STATIC
+from quorumshift.domain.cluster.abilities import Ability
 from quorumshift.domain.cluster.policy import Capabilities, Finding
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.servers.base import NodeApi, ServerKind
@@ -25,6 +26,7 @@ class ZooKeeper(ServerKind):
 
     # Running
 
+    abilities = frozenset({Ability.COMPARE})
     full_capabilities = Capabilities(
         name=name,
         learners_at_a_time=1,

@@ -34,6 +34,7 @@ class ZooKeeperRaft:
     calls to one server. With ``managed`` membership, the ensemble must allow ``reconfig``."""
 
     dialect = KIND.full_capabilities
+    abilities = KIND.abilities
 
     def __init__(
         self, client: ZooKeeperClient, timeout: float = 2.0, *, managed: bool = True
