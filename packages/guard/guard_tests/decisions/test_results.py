@@ -103,8 +103,11 @@ def test_a_reconciler_knows_the_identity_only_if_it_was_stored():
 
 
 def test_execution_avoids_dynamodb_for_80_seconds_after_a_failed_write():
-    after = record_action_result(build_poll_context(), AddEvidence("r-1", CHECK), FAILURE)
-    assert after == build_poll_context(cache={"read_at": 1081})
+    failed_at = 1001
+    failure = Result(failed_at, error=Transient("down"))
+    after = record_action_result(build_poll_context(), AddEvidence("r-1", CHECK), failure)
+    # ``read_at`` is the earliest time at which the table is tried again.
+    assert after == build_poll_context(cache={"read_at": failed_at + 80})
 
 
 def test_failed_lock_renewal_leaves_the_poll_context_unchanged():

@@ -301,38 +301,59 @@ def test_resources_that_can_lock_tasks_are_deleted_before_the_locks_are_released
         assert locks in list_dependencies(template, name), name
 
 
+@pytest.fixture(scope="module")
+def created_cluster():
+    """Return the merged templates of a guard that creates its own cluster."""
+    return Template(merge_stacks(synthesized(SMALLEST, CREATED_ROLLING)))
+
+
 @pytest.mark.extended
-def test_a_created_cluster_is_one_rolling_service_in_cloud_map_without_a_load_balancer():
-    assembly = synthesized(SMALLEST, CREATED_ROLLING)
-    template = Template(merge_stacks(assembly))
-    assert not [one for one in template.resources.values() if "LoadBalancing" in one["Type"]]
-    service, definition = (
-        template.one("AWS::ECS::Service"),
-        template.one("AWS::ECS::TaskDefinition"),
-    )
-    how = service["DeploymentConfiguration"]
-    assert (how["Strategy"], how["MinimumHealthyPercent"], how["MaximumPercent"]) == (
-        "ROLLING",
-        100,
-        200,
-    )
+def test_a_created_cluster_starts_each_new_task_before_it_stops_an_old_one(created_cluster):
+    service = created_cluster.one("AWS::ECS::Service")
+    deployment = service["DeploymentConfiguration"]
     assert service.get("DeploymentController", {"Type": "ECS"}) == {"Type": "ECS"}
-    assert service["TaskDefinition"] == definition["Family"]
-    (keeper,) = (name for name in template.of(CUSTOM) if "KeepRevision" in name)
-    assert keeper in list_dependencies(template, *template.of("AWS::ECS::Service"))
-    assert template.of("AWS::ECS::TaskDefinition").keys() <= list_dependencies(template, keeper)
-    watched = template.of(CUSTOM)[keeper]["ServiceProperties"]
-    assert set(map(str.lower, watched)) == set(map(str.lower, service))
-    assert service["ServiceRegistries"]
+    assert deployment["Strategy"] == "ROLLING"
+    assert (deployment["MinimumHealthyPercent"], deployment["MaximumPercent"]) == (100, 200)
+
+
+@pytest.mark.extended
+def test_a_created_cluster_has_cloud_map_and_a_health_check_but_no_load_balancer(created_cluster):
+    types = [resource["Type"] for resource in created_cluster.resources.values()]
+    definition = created_cluster.one("AWS::ECS::TaskDefinition")
+    assert not [name for name in types if "LoadBalancing" in name]
+    assert created_cluster.one("AWS::ECS::Service")["ServiceRegistries"]
     assert definition["ContainerDefinitions"][0]["HealthCheck"]
-    groups = template.of("AWS::EC2::SecurityGroup").values()
-    opened = [rule for one in groups for rule in one.get("SecurityGroupIngress", ())]
-    # The default VPC range may reach the service's port.
-    assert [(one["CidrIp"], one["FromPort"]) for one in opened] == [("10.0.0.0/16", 8080)]
-    # With another engine the export would go, which CloudFormation refuses while it is imported.
-    assert "created-service:RollingServiceName" in json.dumps(
-        read_stack_templates(assembly)["created-deployment"]
-    )
+
+
+@pytest.mark.extended
+def test_a_stack_update_keeps_the_revision_that_a_created_cluster_runs(created_cluster):
+    """The service uses its family's latest revision. So before any of the service's properties
+    changes, the ``KeepRevision`` resource must make the running revision the latest."""
+    service = created_cluster.one("AWS::ECS::Service")
+    assert service["TaskDefinition"] == created_cluster.one("AWS::ECS::TaskDefinition")["Family"]
+
+    (keep_id,) = (name for name in created_cluster.of(CUSTOM) if "KeepRevision" in name)
+    (service_id,) = created_cluster.of("AWS::ECS::Service")
+    (definition_id,) = created_cluster.of("AWS::ECS::TaskDefinition")
+    assert keep_id in list_dependencies(created_cluster, service_id)
+    assert definition_id in list_dependencies(created_cluster, keep_id)
+
+    watched_properties = created_cluster.of(CUSTOM)[keep_id]["ServiceProperties"]
+    assert set(map(str.lower, watched_properties)) == set(map(str.lower, service))
+
+
+@pytest.mark.extended
+def test_a_created_cluster_opens_only_the_services_port_to_its_vpc(created_cluster):
+    groups = created_cluster.of("AWS::EC2::SecurityGroup").values()
+    rules = [rule for group in groups for rule in group.get("SecurityGroupIngress", ())]
+    assert [(rule["CidrIp"], rule["FromPort"]) for rule in rules] == [("10.0.0.0/16", 8080)]
+
+
+@pytest.mark.extended
+def test_an_import_stops_a_created_cluster_from_changing_its_engine():
+    """Another engine would remove this export, which CloudFormation refuses while it's imported."""
+    stacks = read_stack_templates(synthesized(SMALLEST, CREATED_ROLLING))
+    assert "created-service:RollingServiceName" in json.dumps(stacks["created-deployment"])
 
 
 def test_each_alarm_has_the_same_ok_actions_as_alarm_actions():

@@ -267,15 +267,18 @@ class DeploymentRecord(KeepsUnknownKeys):
         return has_failed and self.only_restarts and not self.unguardable_reason
 
     def is_still_held(self, services: Services) -> bool:
-        """Whether the deployment is held, and nobody has deployed a service since. A withdrawn
-        service's return to its good deployment doesn't end the hold."""
-        if self.status is not RecordStatus.HELD or len(self.primaries_when_held) != len(services):
+        """Whether the deployment is held, and nobody has deployed a service since.
+
+        Every deployment gives a service a new primary ID. The only new IDs that don't end the hold
+        are those of the good deployments to which the withdrawn services have returned.
+        """
+        if self.status is not RecordStatus.HELD:
             return False
-        expected_ids = {
-            *self.primaries_when_held,
-            *(self.get_good_version(name).deployment for name in self.withdrawn),
-        }
-        return expected_ids >= {*list_primary_ids(services)}
+        if len(self.primaries_when_held) != len(services):  # a service was added or removed
+            return False
+        good_ids = (self.get_good_version(name).deployment for name in self.withdrawn)
+        expected_ids = {*self.primaries_when_held, *good_ids}
+        return all(primary_id in expected_ids for primary_id in list_primary_ids(services))
 
     def is_held_partway(self, services: Services) -> bool:
         """Whether the deployment is still held, and hasn't reached every node. Even if ECS has

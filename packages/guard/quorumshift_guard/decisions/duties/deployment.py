@@ -17,6 +17,7 @@ from quorumshift_guard.decisions.duties.steps import is_table_available
 from quorumshift_guard.decisions.labels import use_node_names
 from quorumshift_guard.decisions.rules import row_of
 from quorumshift_guard.model.actions import AddEvidence, CheckNode, Deploy, RegisterUnpinned
+from quorumshift_guard.model.cache import AppliedChange, Cache
 from quorumshift_guard.model.duty_result import DutyResult, LoopControl, Save
 from quorumshift_guard.model.events import (
     SnapshotOutdated,
@@ -104,29 +105,37 @@ def _begins_replacement(decision: Decision, context: LoopContext) -> bool:
 
 
 def adopt_decision(context: LoopContext) -> DutyResult:
-    """Make the saved decision and its observation available to the remaining duties.
+    """Make the decision that ``decide_and_save`` has saved available to the remaining duties.
 
-    Skip to the last duty if the decision ends the polling, or if another actor saved first and it
-    must be made again. If the write failed, stop using the table for a while.
+    Those duties are skipped if the decision ends the polling, or if another actor saved first. In
+    that case the decision is outdated, and the next round soon makes a new one.
     """
-    if not (applied := context.applied):
+    if context.applied is None:  # another actor saved first
         poll = replace(context.poll, assessment=WAIT)
         return DutyResult(
             replace(context, poll=poll, next_round_seconds=pacing.SOON), then=LoopControl.LAST_DUTY
         )
+    observation = context.polled.observation
+    cache = _update_cache_after_save(context, context.applied)
+    context = replace(context, poll=replace(context.decision.poll, cache=cache))
+    context = context.with_input(LoopContext.observation, observation)
+    context = context.with_input(LoopContext.identity, cache.identity)
+    keeps_polling = context.poll.assessment == WAIT
+    next_step = LoopControl.NEXT_DUTY if keeps_polling else LoopControl.LAST_DUTY
+    return DutyResult(context, then=next_step)
+
+
+def _update_cache_after_save(context: LoopContext, applied: AppliedChange) -> Cache:
+    """Return the cache with the decision's record. If the write failed, the cache also keeps the
+    next rounds away from the table for a while."""
     polled = context.polled
     cache = polled.cache
-    if polled.stored or context.decision.state != polled.state:
+    was_table_read = polled.stored is not None
+    if was_table_read or context.decision.state != polled.state:
         cache = applied.update_cache(cache)
-    if polled.stored and applied.unsaved:
+    if was_table_read and applied.unsaved:
         cache = pacing.postpone_table_reads(cache, context.now)
-    context = replace(context, poll=replace(context.decision.poll, cache=cache))
-    context = context.with_input(LoopContext.observation, polled.observation)
-    context = context.with_input(LoopContext.identity, cache.identity)
-    return DutyResult(
-        context,
-        then=LoopControl.NEXT_DUTY if context.poll.assessment == WAIT else LoopControl.LAST_DUTY,
-    )
+    return cache
 
 
 def roll_back_stragglers(context: LoopContext) -> DutyResult | None:
