@@ -52,7 +52,9 @@ class StateMachines(Construct):
         super().__init__(scope, "Workflows")
         refuse_stale_workflows(definitions, definitions.parents[1])
         arns = {state: function.function_arn for state, function in functions.items()}
-        # A waiting execution sends its task token to the queue, so that an event can wake it early.
+        # A definition has a placeholder such as ${VerifyRaft} for each resource that it uses. These
+        # two tables give each placeholder's value, and the permission that it requires. ${Waits} is
+        # the queue to which a waiting execution sends its task token, so that an event can wake it.
         self._substitutions = {**arns, "Waits": token_queue.queue_url, "SendToken": _SEND_TOKEN}
         self._grants = {state: allow("lambda:InvokeFunction", arn) for state, arn in arns.items()}
         self._grants["Waits"] = allow("sqs:SendMessage", token_queue.queue_arn)
@@ -62,19 +64,17 @@ class StateMachines(Construct):
         self.handover = self._create_from_file(
             "Handover", names.handover, definitions / "handover.asl.json"
         )
-        pinged_functions = [name for name in PINGED if name in functions]
-        grant = allow("lambda:InvokeFunction", *(arns[name] for name in pinged_functions))
-        role = create_role(self, "Pings", f"State machine {names.pings}", [grant])
-        log_group = create_log_group(self, "Pings", names.pings)
-        create_state_machine(
-            self,
-            "Pings",
-            names.pings,
-            build_pings_definition(pinged_functions),
-            arns,
-            role,
-            log_group,
-        )
+        self._create_pings(names.pings, arns)
+
+    def _create_pings(self, name: str, function_arns: Mapping[str, str]) -> None:
+        """Create the state machine that invokes each function, so that one schedule keeps Lambda
+        from making any of them inactive."""
+        pinged = [state for state in PINGED if state in function_arns]
+        grant = allow("lambda:InvokeFunction", *(function_arns[state] for state in pinged))
+        role = create_role(self, "Pings", f"State machine {name}", [grant])
+        log_group = create_log_group(self, "Pings", name)
+        definition = build_pings_definition(pinged)
+        create_state_machine(self, "Pings", name, definition, function_arns, role, log_group)
 
     def _create_from_file(self, construct_id: str, name: str, file: Path) -> sfn.StateMachine:
         """Create a state machine whose role may use only the functions and queue in its
