@@ -21,7 +21,7 @@ from quorumshift.adapters.aws.installed_services import InstalledService, read_i
 from quorumshift.adapters.aws.load_balancer import (
     Balancer,
     Listener,
-    Rule,
+    ListenerRule,
     TargetGroup,
     describe_balancers,
     describe_listeners,
@@ -38,7 +38,7 @@ from quorumshift.adopt.running_service import (
 from quorumshift.doctor.inventory import list_stack_names
 from quorumshift.domain.deployment.existing_service import hook_roles, listener_of
 from quorumshift.domain.deployment.strategy import get_shift_minutes, identify_strategy
-from quorumshift.domain.ecs.services import Service, Target
+from quorumshift.domain.ecs.services import ServiceDescription, Target
 from quorumshift.domain.ecs.task_definitions import Definition
 from quorumshift.domain.ecs.volumes import keeps_data
 from quorumshift.domain.errors import InvalidRequest
@@ -98,7 +98,9 @@ class ServiceReader:
             return registry.engine_package(engine, "adopt").read_deployments(self, seen)
         return self._of_ecs(seen, service, target.advanced)
 
-    def _in_place(self, seen: RunningService, service: Service, target: Target) -> RunningService:
+    def _in_place(
+        self, seen: RunningService, service: ServiceDescription, target: Target
+    ) -> RunningService:
         """A load balancer of any kind stays as it is. It tells the VPC, and a health check."""
         group = TargetGroup()
 
@@ -134,7 +136,7 @@ class ServiceReader:
                     found.append(one.name)
         return sorted(found)
 
-    def _described(self, name: str) -> Service:
+    def _described(self, name: str) -> ServiceDescription:
         try:
             found = find_service(self.ask("ecs"), self._cluster, name, tags=True)
         except ClientError as error:
@@ -199,7 +201,9 @@ class ServiceReader:
             balancer_kind=_KINDS.get(arn.partition(":loadbalancer/")[2].partition("/")[0], ""),
         )
 
-    def _of_ecs(self, seen: RunningService, service: Service, advanced: Json) -> RunningService:
+    def _of_ecs(
+        self, seen: RunningService, service: ServiceDescription, advanced: Json
+    ) -> RunningService:
         rules = [advanced.get(key) or "" for key in ("productionListenerRule", "testListenerRule")]
         other = advanced.get("alternateTargetGroupArn")
         seen = replace(
@@ -235,7 +239,7 @@ class ServiceReader:
             groups = tuple(dict.fromkeys((*seen.groups, *forwarded[production])))
             seen = replace(seen, groups=groups if len(groups) == 2 else seen.groups)
 
-        def moved(listener: str, rule: Rule) -> bool:
+        def moved(listener: str, rule: ListenerRule) -> bool:
             if rules:
                 return rule.arn in rules
             if listener not in (production, test):
@@ -245,7 +249,7 @@ class ServiceReader:
         def described(arn: str) -> Listener | None:
             if arn not in listeners:
                 return None
-            route = next((one for one in listeners[arn].rules if moved(arn, one)), Rule())
+            route = next((one for one in listeners[arn].rules if moved(arn, one)), ListenerRule())
             return replace(listeners[arn], route=route)
 
         behind = tuple(
@@ -315,7 +319,7 @@ class ServiceReader:
             return otherwise
 
 
-def _service(service: Service, cluster: str, name: str) -> RunningService:
+def _service(service: ServiceDescription, cluster: str, name: str) -> RunningService:
     region, account = service.arn.split(":")[3:5]
     return RunningService(
         cluster=cluster,
@@ -330,7 +334,7 @@ def _service(service: Service, cluster: str, name: str) -> RunningService:
     )
 
 
-def _rolls(service: Service) -> bool:
+def _rolls(service: ServiceDescription) -> bool:
     """A service with a second target group is prepared for blue/green, whatever its strategy."""
     return (
         service.is_rolling
@@ -361,6 +365,6 @@ def _target_check(group: TargetGroup) -> tuple[int, str] | None:
     return (group.health_port, group.health_path) if is_usable else None
 
 
-def _name_route(listener: Listener, rule: Rule) -> str:
+def _name_route(listener: Listener, rule: ListenerRule) -> str:
     where = f"the listener on port {listener.port}"
     return where if rule.is_default else f"rule {rule.priority} of {where}"

@@ -16,7 +16,7 @@ from quorumshift.adopt.recognition import ServerMatch, is_agent, is_sidecar, rec
 from quorumshift.doctor.liveness import is_liveness_command, is_liveness_path
 from quorumshift.doctor.preset_fit import is_in_cluster_mode
 from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY
-from quorumshift.domain.ecs.services import ON_DEMAND, SPOT, Service, Target
+from quorumshift.domain.ecs.services import ON_DEMAND, SPOT, ServiceDescription, Target
 from quorumshift.domain.ecs.task_definitions import Container, Definition
 from quorumshift.domain.request.images import EcrRegistry, parse_ecr_host, repository_of
 from quorumshift.names import HOOKS, Names, to_kebab_case
@@ -98,7 +98,7 @@ class RunningService:
     service: str
     controller: str
     desired: int = 0
-    ecs: Service = field(default_factory=Service)
+    ecs: ServiceDescription = field(default_factory=ServiceDescription)
     registry: EcrRegistry | None = None
     rolls: bool = False
     siblings: tuple[RunningService, ...] = ()

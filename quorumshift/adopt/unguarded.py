@@ -15,7 +15,7 @@ from quorumshift.adapters.aws.ecs.reader import (
 from quorumshift.adapters.aws.installed_services import WORKERS, InstalledService
 from quorumshift.adopt.recognition import recognise_server
 from quorumshift.domain.arns import arn_suffix
-from quorumshift.domain.ecs.services import Service
+from quorumshift.domain.ecs.services import ServiceDescription
 from quorumshift.domain.overview import Unguarded
 
 _MIN_NODES = 3
@@ -39,7 +39,9 @@ def find_unguarded(ecs: EcsClient, guards: Sequence[InstalledService]) -> list[U
         ]
         return [(cluster, batch) for batch in chunks(names, MAX_SERVICES_PER_CALL)]
 
-    def fetch_rolling_services(batch: tuple[str, list[str]]) -> list[tuple[str, Service]]:
+    def fetch_rolling_services(
+        batch: tuple[str, list[str]],
+    ) -> list[tuple[str, ServiceDescription]]:
         cluster, names = batch
         services = describe_services(ecs, cluster, names)
         return [

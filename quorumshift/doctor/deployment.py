@@ -33,7 +33,7 @@ from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, look_up, query, query_each, read_identity
 from quorumshift.doctor.resource_types import ALARM, FUNCTION, STATE_MACHINE, describe_resource
 from quorumshift.domain.deleted_resources import RECREATE
-from quorumshift.domain.ecs.services import Placement
+from quorumshift.domain.ecs.services import NetworkPlacement
 
 _INVOCABLE_STATES = ("Active", "Inactive")
 """States in which a function can be called. Inactive means that nobody has called it for weeks (AWS
@@ -86,7 +86,7 @@ class Function:
 
     problem: str
     role: str
-    placement: Placement | None
+    placement: NetworkPlacement | None
     snapshots: str = ""
 
 
@@ -157,7 +157,9 @@ def _parse_function(configuration: Mapping[str, Any]) -> Function:
     variables = (configuration.get("Environment") or {}).get("Variables") or {}
     placement = None
     if vpc.get("SubnetIds"):
-        placement = Placement(tuple(vpc["SubnetIds"]), tuple(vpc.get("SecurityGroupIds") or ()))
+        placement = NetworkPlacement(
+            tuple(vpc["SubnetIds"]), tuple(vpc.get("SecurityGroupIds") or ())
+        )
     return Function(
         problem=problem,
         role=str(configuration.get("Role") or ""),

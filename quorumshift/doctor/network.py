@@ -52,7 +52,7 @@ from quorumshift.doctor.vpc import (
     read_surroundings,
     read_vpc,
 )
-from quorumshift.domain.ecs.services import Placement
+from quorumshift.domain.ecs.services import NetworkPlacement
 from quorumshift.function_specs import build_configured_specs
 
 LEAST_ZONES = 3
@@ -88,7 +88,7 @@ class Side:
 class _Network:
     """Where tasks, functions and load balancer are, and the subnets and security groups by id."""
 
-    places: Mapping[str, Placement]
+    places: Mapping[str, NetworkPlacement]
     subnets: Mapping[str, Subnet]
     groups: Mapping[str, SecurityGroup]
 
@@ -136,16 +136,16 @@ def check_network(
         _connections(checks, expected, facts, _Network(places, subnets, groups), pending)
 
 
-def _places(expected: Expected, facts: Facts) -> dict[str, Placement]:
+def _places(expected: Expected, facts: Facts) -> dict[str, NetworkPlacement]:
     """Where each side is, or where it will be as ``[adopt]`` says."""
     adopt = expected.adopt
-    places: dict[str, Placement] = {}
+    places: dict[str, NetworkPlacement] = {}
     if adopt.private_subnets:
         for name, group in (
             (_TASKS, adopt.tasks_security_group),
             (_FUNCTIONS, adopt.functions_security_group),
         ):
-            places[name] = Placement(adopt.private_subnets, (group,) if group else ())
+            places[name] = NetworkPlacement(adopt.private_subnets, (group,) if group else ())
     if placement := get_task_placement(facts):
         places[_TASKS] = placement
     if not expected.configuration.reaches_nodes:
@@ -158,7 +158,7 @@ def _places(expected: Expected, facts: Facts) -> dict[str, Placement]:
     return places
 
 
-def _peers(facts: Facts) -> list[Placement]:
+def _peers(facts: Facts) -> list[NetworkPlacement]:
     """Where the tasks of each of ``cluster.services`` are; empty unless all are known."""
     found = list(filter(None, map(get_task_placement, facts.services.values())))
     return found if len(found) == len(facts.services) else []
@@ -215,7 +215,7 @@ def _addresses(checks: Checklist, wanted: set[str], found: Mapping[str, Subnet])
 
 
 def _zones(
-    checks: Checklist, places: Sequence[Placement | None], subnets: Mapping[str, Subnet]
+    checks: Checklist, places: Sequence[NetworkPlacement | None], subnets: Mapping[str, Subnet]
 ) -> None:
     if not any(places):
         checks.skip(because("the tasks' subnets are unknown"), "zones")
@@ -235,7 +235,7 @@ def _route_to_aws(
     expected: Expected,
     facts: Facts,
     who: str,
-    place: Placement,
+    place: NetworkPlacement,
     subnets: Mapping[str, Subnet],
 ) -> None:
     """Check that tasks (for images and secrets) and functions can reach AWS. A function has no
@@ -519,7 +519,7 @@ def _test_listener(
     )
 
 
-def side(placement: Placement, subnets: Mapping[str, Subnet]) -> Side:
+def side(placement: NetworkPlacement, subnets: Mapping[str, Subnet]) -> Side:
     """Build one end of a connection from its placement."""
     known = (subnets[one].cidr for one in placement.subnets if one in subnets and subnets[one].cidr)
     return Side(frozenset(placement.groups), tuple(known))

@@ -44,7 +44,7 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.ecs.services import SPOT, Service
+from quorumshift.domain.ecs.services import SPOT, ServiceDescription
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.steps import PlanDecision
 from quorumshift.domain.outage_risks import count_voters, quorum_depends_on_spot
@@ -400,7 +400,7 @@ def _check_voter_placement(checks: Checklist, facts: Facts, pending: PendingStac
         )
 
 
-def _check_spot(checks: Checklist, expected: Expected, service: Service) -> None:
+def _check_spot(checks: Checklist, expected: Expected, service: ServiceDescription) -> None:
     """Check that a quorum survives if AWS reclaims all Spot capacity."""
     providers = service.primary.providers if service.primary else service.providers
     if not providers.get(SPOT):
@@ -472,7 +472,7 @@ def _check_spot_per_node(checks: Checklist, facts: Facts) -> None:
     )
 
 
-def _check_rebalancing(checks: Checklist, expected: Expected, service: Service) -> None:
+def _check_rebalancing(checks: Checklist, expected: Expected, service: ServiceDescription) -> None:
     """Check that zone rebalancing is enabled if voters stay locked between deployments, and
     disabled otherwise, because ECS could then stop a voter."""
     if not service.rebalancing:

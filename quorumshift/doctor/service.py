@@ -34,7 +34,7 @@ from quorumshift.doctor.checks import (
 )
 from quorumshift.doctor.expected import SECOND_SERVICE, Expected
 from quorumshift.doctor.queries import Aws, Facts, query
-from quorumshift.domain.ecs.services import Placement, Service
+from quorumshift.domain.ecs.services import NetworkPlacement, ServiceDescription
 from quorumshift.domain.ecs.task_definitions import Container, Definition
 from quorumshift.domain.handover.steps import DEPARTURE_SECONDS
 from quorumshift.domain.request.images import list_missing_variables
@@ -79,7 +79,7 @@ def read_cluster(aws: Aws) -> ClusterFacts | None:
 
 
 @query("ecs:DescribeServices", absent=SERVICE_NOT_FOUND_CODES, per_service=True)
-def read_service(aws: Aws) -> Service | None:
+def read_service(aws: Aws) -> ServiceDescription | None:
     """Read the service and its task sets, if it is active."""
     return find_service(aws("ecs"), aws.expected.names.cluster, aws.expected.ecs_service, tags=True)
 
@@ -91,7 +91,7 @@ def read_service(aws: Aws) -> Service | None:
     "ec2:DescribeInstances",
     per_service=True,
 )
-def read_instances(aws: Aws) -> Placement | None:
+def read_instances(aws: Aws) -> NetworkPlacement | None:
     """Read the subnets and security groups of the tasks' EC2 instances. Return ``None`` if the
     tasks have their own network interfaces (awsvpc mode)."""
     service = aws[read_service].value
@@ -101,10 +101,10 @@ def read_instances(aws: Aws) -> Placement | None:
     hosts = instances.list_for_service(aws.expected.ecs_service)
     subnets = {host.subnet for host in hosts}
     groups = {group for host in hosts for group in host.groups}
-    return Placement(tuple(sorted(subnets)), tuple(sorted(groups))) if hosts else None
+    return NetworkPlacement(tuple(sorted(subnets)), tuple(sorted(groups))) if hosts else None
 
 
-def get_task_placement(facts: Facts) -> Placement | None:
+def get_task_placement(facts: Facts) -> NetworkPlacement | None:
     """Return the tasks' subnets and security groups, falling back to those of their EC2 instances.
     Return ``None`` if they are unknown."""
     service = facts[read_service].value
@@ -170,7 +170,7 @@ def check_service(
 
 
 def _check_service_settings(
-    checks: Checklist, expected: Expected, service: Service, cluster: ClusterFacts | None
+    checks: Checklist, expected: Expected, service: ServiceDescription, cluster: ClusterFacts | None
 ) -> None:
     """Check the service's deployment controller, desired count, stability, capacity providers and
     platform version.
@@ -211,7 +211,9 @@ def _check_service_settings(
     )
 
 
-def _check_desired_count(checks: Checklist, expected: Expected, service: Service) -> None:
+def _check_desired_count(
+    checks: Checklist, expected: Expected, service: ServiceDescription
+) -> None:
     """Check that there are at least three tasks, and an odd number of either tasks or voters.
     During a node replacement, check the count that the service will return to."""
     replacement = record_of_replacement(service.described)
@@ -230,7 +232,7 @@ def _check_desired_count(checks: Checklist, expected: Expected, service: Service
     )
 
 
-def _check_steady_state(checks: Checklist, service: Service) -> None:
+def _check_steady_state(checks: Checklist, service: ServiceDescription) -> None:
     """Check that the primary task set is stable and runs all of its tasks."""
     primary = service.primary
     if primary is None:
@@ -252,7 +254,7 @@ def _check_steady_state(checks: Checklist, service: Service) -> None:
 
 
 def _check_capacity_providers(
-    checks: Checklist, expected: Expected, service: Service, cluster: ClusterFacts | None
+    checks: Checklist, expected: Expected, service: ServiceDescription, cluster: ClusterFacts | None
 ) -> None:
     """Check that the service's capacity providers are associated with the cluster and, unless the
     service is adopted, match the configuration."""

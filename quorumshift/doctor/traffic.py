@@ -34,7 +34,7 @@ from quorumshift.doctor.queries import Aws, Facts, query, read_identity
 from quorumshift.doctor.resource_types import LISTENER
 from quorumshift.doctor.service import read_service
 from quorumshift.domain.deployment.existing_service import LEFT_BEHIND, SHARED_LISTENER
-from quorumshift.domain.ecs.services import Service
+from quorumshift.domain.ecs.services import ServiceDescription
 
 _NO_BALANCER = ("LoadBalancerNotFound", "LoadBalancerNotFoundException")
 _NO_GROUP = ("TargetGroupNotFound", "TargetGroupNotFoundException")
@@ -348,7 +348,7 @@ def our_listeners(expected: Expected, listeners: Sequence[Listener]) -> tuple[Li
 
 
 def _idle(
-    found: Listener, groups: Sequence[TargetGroupFacts], service: Service | None
+    found: Listener, groups: Sequence[TargetGroupFacts], service: ServiceDescription | None
 ) -> Sequence[str]:
     """Names of the groups that get requests but have no healthy target, although tasks run and no
     target is new."""
@@ -528,7 +528,7 @@ def _foreign_health_check(
 
 
 def _healthy(
-    checks: Checklist, groups: Sequence[TargetGroupFacts], service: Service | None
+    checks: Checklist, groups: Sequence[TargetGroupFacts], service: ServiceDescription | None
 ) -> None:
     """Check the targets' health. Only one group serves; the other is empty between deployments."""
     name = "healthy targets"

@@ -22,7 +22,7 @@ from quorumshift.doctor.deployment import read_functions
 from quorumshift.doctor.queries import Aws, query
 from quorumshift.doctor.service import read_instances, read_service
 from quorumshift.doctor.traffic import read_balancer
-from quorumshift.domain.ecs.services import Placement
+from quorumshift.domain.ecs.services import NetworkPlacement
 
 _INTERNET_GATEWAY_PREFIX = "igw-"
 _Clients = Callable[[str], Any]
@@ -250,7 +250,7 @@ def _is_restrictive_policy(policy: str | None) -> bool:
     )
 
 
-def _list_placements(aws: Aws) -> list[Placement]:
+def _list_placements(aws: Aws) -> list[NetworkPlacement]:
     """List the subnets and security groups of every task set, the load balancer, the Observe Lambda
     function and the tasks' EC2 instances."""
     services = [view[read_service].value for view in aws.services]

@@ -15,7 +15,7 @@ from quorumshift.adapters.aws.client import EcsClient, aws_error_code
 from quorumshift.adapters.aws.ecs.reader import describe_definition, describe_services
 from quorumshift.adapters.aws.ecs.service import list_tasks
 from quorumshift.adapters.aws.load_balancer import describe_target_health
-from quorumshift.domain.ecs.services import Service
+from quorumshift.domain.ecs.services import ServiceDescription
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.install.assembly import Json
 from quorumshift.names import Names
@@ -134,7 +134,7 @@ def _passes_container_check(ecs: EcsClient, task: Json) -> bool:
     return not any(container.health_command for container in containers)
 
 
-def _passes_balancer_check(client: Callable[..., Any], service: Service) -> bool:
+def _passes_balancer_check(client: Callable[..., Any], service: ServiceDescription) -> bool:
     """Return whether any task passes the load balancer's health check, if the service has one."""
     return not service.target_groups or any(
         target.state in _PASSING_TARGET_STATES

@@ -14,7 +14,7 @@ from quorumshift.adapters.aws.ecs.reader import find_service
 from quorumshift.adapters.aws.installed_services import parse_deployment_template
 from quorumshift.config import Configuration
 from quorumshift.config.effects import read_checked_keys
-from quorumshift.domain.ecs.services import Service
+from quorumshift.domain.ecs.services import ServiceDescription
 from quorumshift.install.assembly import Json
 from quorumshift.install.changes import Action, ResourceChange
 from quorumshift.install.stacks import Existing
@@ -130,7 +130,7 @@ class ServiceStacks:
                 return read_checked_keys(stack.checked_keys).names
         return names
 
-    def describe_ecs_service(self, ecs: EcsClient) -> Service | None:
+    def describe_ecs_service(self, ecs: EcsClient) -> ServiceDescription | None:
         """Describe the ECS service, or return ``None`` if there is no active one."""
         names = self.names
         try:

@@ -18,7 +18,7 @@ from quorumshift.adapters.aws.load_balancer import (
 )
 from quorumshift.config import Configuration
 from quorumshift.domain.cluster.state import parse_cluster_state
-from quorumshift.domain.ecs.services import Service
+from quorumshift.domain.ecs.services import ServiceDescription
 from quorumshift.domain.ecs.task_definitions import Definition
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.steps import HandoverInput
@@ -89,15 +89,15 @@ class AwsRunningService:
         return sum(node.report is not None for node in nodes)
 
     @cached_property
-    def _service(self) -> Service:
+    def _service(self) -> ServiceDescription:
         """The ECS service, whose fields are empty if it doesn't exist."""
         try:
             service = find_service(self._client("ecs"), self._names.cluster, self._names.service)
         except ClientError as error:
             if aws_error_code(error) == "ClusterNotFoundException":
-                return Service()
+                return ServiceDescription()
             raise
-        return service or Service()
+        return service or ServiceDescription()
 
     @cached_property
     def _revisions(self) -> list[Revision]:

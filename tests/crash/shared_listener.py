@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from quorumshift.adapters.aws.load_balancer import Rule, group_name
+from quorumshift.adapters.aws.load_balancer import ListenerRule, group_name
 from tests.sample import SETTINGS
 
 GROUP = "arn:aws:elasticloadbalancing:us-east-1:1:targetgroup/{}/1"
@@ -70,7 +70,7 @@ class SharedListener:
         return {"Rules": [*rules, {"IsDefault": True, "Actions": forward({"neighbour": 1})}]}
 
     def _modify_rule(self, RuleArn, Actions):
-        shares = {group_name(arn): weight for arn, weight in Rule(Actions).weights.items()}
+        shares = {group_name(arn): weight for arn, weight in ListenerRule(Actions).weights.items()}
         if RuleArn == RULE.format(TEST_PRIORITY):
             self.stuck_test_rule = shares
         else:

@@ -1,6 +1,6 @@
 """Adds the AWS calls that only an operator makes to the blue/green simulation."""
 
-from quorumshift.adapters.aws.load_balancer import Rule, group_name
+from quorumshift.adapters.aws.load_balancer import ListenerRule, group_name
 from tests.crash.aws import TEST_LISTENER
 from tests.crash.by_ecs import RULE, SERVICE
 from tests.sample import SETTINGS
@@ -9,7 +9,7 @@ GROUP = "arn:aws:elasticloadbalancing:us-east-1:1:targetgroup/{}/1"
 
 
 def _parse_weights(actions):
-    return {group_name(arn): weight for arn, weight in Rule(actions).weights.items()}
+    return {group_name(arn): weight for arn, weight in ListenerRule(actions).weights.items()}
 
 
 class OperatorCalls:

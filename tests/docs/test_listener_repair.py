@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 import tasks.wiring
-from quorumshift.adapters.aws.load_balancer import Rule, group_name
+from quorumshift.adapters.aws.load_balancer import ListenerRule, group_name
 from tests.crash.aws import TEST_LISTENER
 from tests.crash.by_ecs import RULE
 from tests.crash.scripted import ACCESS_DENIED
@@ -29,7 +29,9 @@ def service(shell, layout):
     tasks.wiring.wiring.cache_clear()
 
     def modify(arn, actions):
-        weights = {group_name(group): weight for group, weight in Rule(actions).weights.items()}
+        weights = {
+            group_name(group): weight for group, weight in ListenerRule(actions).weights.items()
+        }
         setattr(world.service, "production" if arn == routes[0] else "test", weights)
         return {}
 

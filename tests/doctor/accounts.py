@@ -3,7 +3,7 @@
 from dataclasses import field, make_dataclass, replace
 from typing import Any
 
-from quorumshift.adapters.aws.load_balancer import Balancer, Listener, Rule
+from quorumshift.adapters.aws.load_balancer import Balancer, Listener, ListenerRule
 from quorumshift.config.adopt import Adopt
 from quorumshift.config.configuration import Configuration
 from quorumshift.config.deployment import Build, GitHub, Notifications, Schedule
@@ -25,8 +25,7 @@ from quorumshift.doctor.vpc import SecurityGroup, SecurityGroupRule, Subnet
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.ecs.services import Capacity, Placement, TaskSet
-from quorumshift.domain.ecs.services import Service as EcsService
+from quorumshift.domain.ecs.services import Capacity, NetworkPlacement, ServiceDescription, TaskSet
 from quorumshift.domain.ecs.task_definitions import Container, Definition
 from tests.domain.cluster_builder import cluster
 
@@ -129,10 +128,12 @@ def build_capacity(weights: dict[str, int], on_demand_base: int = 0) -> tuple[Ca
     )
 
 
-def forward(weights: dict[str, int], *, is_default: bool = True, **options: Any) -> Rule:
+def forward(weights: dict[str, int], *, is_default: bool = True, **options: Any) -> ListenerRule:
     """Build a rule with one forward action. ``options`` are added to its ``ForwardConfig``."""
     groups = [{"TargetGroupArn": arn, "Weight": weight} for arn, weight in weights.items()]
-    return Rule([{"ForwardConfig": {"TargetGroups": groups, **options}}], is_default=is_default)
+    return ListenerRule(
+        [{"ForwardConfig": {"TargetGroups": groups, **options}}], is_default=is_default
+    )
 
 
 TASK_SET = TaskSet(
@@ -143,9 +144,9 @@ TASK_SET = TaskSet(
     running=3,
     desired=3,
     capacity=build_capacity({"FARGATE": 1}),
-    placement=Placement(PRIVATE_SUBNET_IDS, ("sg-task",)),
+    placement=NetworkPlacement(PRIVATE_SUBNET_IDS, ("sg-task",)),
 )
-SERVICE = EcsService(
+SERVICE = ServiceDescription(
     status="ACTIVE",
     controller="CODE_DEPLOY",
     desired=3,
@@ -169,7 +170,7 @@ BALANCER = Balancer(
     "application",
     "internet-facing",
     "vpc-1",
-    Placement(("p-0", "p-1", "p-2"), ("sg-lb",)),
+    NetworkPlacement(("p-0", "p-1", "p-2"), ("sg-lb",)),
 )
 LISTENERS = (
     Listener("arn:listener/80", 80, "HTTPS", route=forward({BLUE: 100, GREEN: 0})),
@@ -194,7 +195,7 @@ DEPLOYMENT_GROUP = DeploymentSetup(
     ),
     alarms=("slow", "ill"),
 )
-OBSERVE = Function("", "arn:f", Placement(PRIVATE_SUBNET_IDS, ("sg-fn",)))
+OBSERVE = Function("", "arn:f", NetworkPlacement(PRIVATE_SUBNET_IDS, ("sg-fn",)))
 
 
 def build_cluster_in_zones(*zones: str) -> ClusterObservation:

@@ -39,7 +39,7 @@ from quorumshift.doctor.traffic import listener_on
 from quorumshift.doctor.vpc import SecurityGroupRule
 from quorumshift.domain.cluster.observation import ClusterObservation, MemberListSource
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.ecs.services import Placement
+from quorumshift.domain.ecs.services import NetworkPlacement
 from quorumshift.engines.ecs.doctor import required_hooks
 from tests.doctor.accounts import (
     BALANCER,
@@ -104,7 +104,7 @@ def test_the_limits_checks_require_enough_fargate_vcpus() -> None:
     assert_matches_golden_file("limits", cases)
 
 
-def override_function_placement(placement: Placement | None) -> dict[str, Any]:
+def override_function_placement(placement: NetworkPlacement | None) -> dict[str, Any]:
     return override_function("app-observe", QueryResult(replace(OBSERVE, placement=placement)))
 
 
@@ -134,9 +134,11 @@ def build_adopted_network_cases() -> dict[str, Case]:
 def test_the_network_checks_require_routes_to_aws_and_between_the_components() -> None:
     no_gateway = override_private_subnets(gateway="")
     public = override_task_set(
-        placement=Placement(PRIVATE_SUBNET_IDS, ("sg-task",), public_ip=True)
+        placement=NetworkPlacement(PRIVATE_SUBNET_IDS, ("sg-task",), public_ip=True)
     )
-    public |= override_function_placement(Placement(PRIVATE_SUBNET_IDS, ("sg-fn",), public_ip=True))
+    public |= override_function_placement(
+        NetworkPlacement(PRIVATE_SUBNET_IDS, ("sg-fn",), public_ip=True)
+    )
     cases = {
         "subnets may not be read": build_case({"subnets": DENIED}),
         "no security groups": build_case({"security_groups": QueryResult()}),
@@ -245,7 +247,7 @@ def test_a_rule_with_a_prefix_list_is_assumed_to_allow_the_peer() -> None:
 
 def test_a_placements_address_ranges_omit_ipv6_only_and_unknown_subnets() -> None:
     """s-1 has the range 10.0.0.0/24, and s-9 doesn't exist."""
-    found = side(Placement(("s-1", "s-2", "s-9"), ("sg",)), make_subnet_ipv6_only("s-2"))
+    found = side(NetworkPlacement(("s-1", "s-2", "s-9"), ("sg",)), make_subnet_ipv6_only("s-2"))
     assert found == Side(frozenset({"sg"}), ("10.0.0.0/24",))
 
 

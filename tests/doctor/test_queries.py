@@ -23,7 +23,7 @@ from awsstage.testing import service_deployments
 from awsstage.testing.service_deployments import TrafficShiftingService
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.functions import ObserveFunction
-from quorumshift.adapters.aws.load_balancer import Rule
+from quorumshift.adapters.aws.load_balancer import ListenerRule
 from quorumshift.config.adopt import Adopt
 from quorumshift.doctor.account import (
     BOOTSTRAP_PARAMETER,
@@ -52,7 +52,7 @@ from quorumshift.doctor.service import read_definition, read_service
 from quorumshift.doctor.traffic import _find_other_groups, read_listeners, read_targets
 from quorumshift.doctor.vpc import read_endpoints, read_security_groups, read_subnets, read_vpc
 from quorumshift.domain.cluster.state import ClusterState as ClusterLook
-from quorumshift.domain.ecs.services import Placement
+from quorumshift.domain.ecs.services import NetworkPlacement
 from quorumshift.domain.ecs.task_definitions import Definition
 from quorumshift.domain.errors import ObservationFailed, Transient
 from tests.adapters.aws.api import Api, make_client_error
@@ -101,7 +101,7 @@ def build_live_definition(**changed: Any) -> QueryResult[Definition]:
     return override_container(**changed)["definition"]
 
 
-def build_network_query_runner(clients: Any, placement: Placement, **adopt: Any) -> Aws:
+def build_network_query_runner(clients: Any, placement: NetworkPlacement, **adopt: Any) -> Aws:
     """Return an ``Aws`` that finds the network through a load balancer's placement and the
     ``adopt`` keys."""
     balancer = QueryResult(replace(BALANCER, placement=placement))
@@ -531,7 +531,7 @@ def create_network(ec2: Any) -> tuple[dict[str, str], str]:
 
 def test_default_routes_are_read_from_route_tables(clients: Any) -> None:
     ids, address = create_network(clients("ec2"))
-    place = Placement((ids["nat"], ids["public"], ids["nowhere"]))
+    place = NetworkPlacement((ids["nat"], ids["public"], ids["nowhere"]))
     found = build_network_query_runner(
         clients, place, vpc=ids["vpc"], private_subnets=("subnet-12345678",)
     )
@@ -555,7 +555,7 @@ def test_a_subnet_without_its_own_route_table_uses_the_main_route_table(clients:
     )
     peer = ec2.create_internet_gateway()["InternetGateway"]["InternetGatewayId"]
     ec2.create_route(RouteTableId=main, DestinationCidrBlock="0.0.0.0/0", GatewayId=peer)
-    found = build_network_query_runner(clients, Placement((ids["nowhere"],)))
+    found = build_network_query_runner(clients, NetworkPlacement((ids["nowhere"],)))
     assert found[read_subnets].required[ids["nowhere"]].gateway == peer
 
 
@@ -577,9 +577,9 @@ def test_inbound_and_outbound_security_group_rules_are_read(clients: Any) -> Non
             }
         ],
     )
-    found = build_network_query_runner(clients, Placement((), (one,)), tasks_security_group=other)[
-        read_security_groups
-    ].required
+    found = build_network_query_runner(
+        clients, NetworkPlacement((), (one,)), tasks_security_group=other
+    )[read_security_groups].required
     (rule,) = found[one].inbound
     assert (rule.first, rule.last) == (2379, 2380)
     assert rule.groups == {other}
@@ -590,7 +590,7 @@ def test_inbound_and_outbound_security_group_rules_are_read(clients: Any) -> Non
 
 def test_a_nonexistent_vpc_subnet_and_security_group_are_reported_as_absent(clients: Any) -> None:
     found = build_network_query_runner(
-        clients, Placement(("subnet-12345678",), ("sg-1",)), vpc="vpc-12345678"
+        clients, NetworkPlacement(("subnet-12345678",), ("sg-1",)), vpc="vpc-12345678"
     )
     assert found[read_vpc].absent
     assert found[read_subnets].absent
@@ -606,7 +606,9 @@ def test_available_vpc_endpoints_are_read_from_every_page_and_keyed_by_service()
         return {"VpcEndpoints": [state, deleting], **more}
 
     ec2 = Api("ec2", describe_vpc_endpoints=describe, describe_vpcs={"Vpcs": [{"VpcId": "vpc-1"}]})
-    found = build_network_query_runner(make_scripted_clients(ec2=ec2), Placement(), vpc="vpc-1")
+    found = build_network_query_runner(
+        make_scripted_clients(ec2=ec2), NetworkPlacement(), vpc="vpc-1"
+    )
     assert found[read_endpoints].required.keys() == {"ecr.api", "ecr.dkr"}
 
 
@@ -676,7 +678,7 @@ def test_the_codedeploy_role_must_pass_task_roles_modify_rules_and_invoke_hooks(
     """``arn:t`` and ``arn:e`` are the task role and the execution role."""
     identity = Identity("123456789012", "arn:aws-cn:iam::123456789012:user/ada", "cn-north-1")
     production, test = fit().listeners.required
-    listeners = QueryResult((replace(production, route=Rule(arn="arn:rule")), test))
+    listeners = QueryResult((replace(production, route=ListenerRule(arn="arn:rule")), test))
     aws = build_query_runner(
         make_scripted_clients(),
         identity=QueryResult(identity),

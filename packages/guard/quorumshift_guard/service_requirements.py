@@ -16,7 +16,7 @@ from quorumshift.config.keys import STATIC
 from quorumshift.domain.cluster.policy import Finding
 from quorumshift.domain.cluster.storage import Storage
 from quorumshift.domain.deployment.percentages import Percentages, describe_unguarded_deployment
-from quorumshift.domain.ecs.services import Service, parse_service
+from quorumshift.domain.ecs.services import ServiceDescription, parse_service
 from quorumshift.domain.ecs.task_definitions import Container, Definition
 from quorumshift.domain.ecs.volumes import (
     SHARED_STORAGE,
@@ -105,7 +105,9 @@ def check_service_requirements(
     return tuple(findings)
 
 
-def _find_obstacles(service: Service, definition: Definition | None) -> Iterator[Finding]:
+def _find_obstacles(
+    service: ServiceDescription, definition: Definition | None
+) -> Iterator[Finding]:
     """Yield what rules out a rolling deployment altogether."""
     if service.controller != "ECS":
         yield Finding(CONTROLLER, service.controller, suggest_controller_fix(service.controller))

@@ -14,7 +14,7 @@ from typing import Any
 from quorumshift.adapters.aws.client import ElbClient
 from quorumshift.adapters.aws.load_balancer import (
     Listener,
-    Rule,
+    ListenerRule,
     describe_listeners,
     describe_rules,
     describe_target_health,
@@ -30,7 +30,7 @@ _UNCHECKED_STATES = ("initial", "unused")
 """These targets have no health check result: they're new, or no listener uses the group."""
 
 
-def _read_route(elbv2: ElbClient, arn: str) -> Rule:
+def _read_route(elbv2: ElbClient, arn: str) -> ListenerRule:
     """Read a rule, or a listener's default actions. The result has the ARN through which the
     actions can be modified. Raises ``MissingResource``."""
     if ":listener-rule/" in arn:
@@ -46,7 +46,7 @@ def _read_route(elbv2: ElbClient, arn: str) -> Rule:
     return routes[0]
 
 
-def _find_rules(elbv2: ElbClient, listener: str, groups: Collection[str]) -> list[Rule]:
+def _find_rules(elbv2: ElbClient, listener: str, groups: Collection[str]) -> list[ListenerRule]:
     """Return the service's rules on a listener, with the ARNs through which they're modified."""
     rules = select_rules(describe_rules(elbv2, ListenerArn=listener), groups)
     return [replace(rule, arn=listener) if rule.is_default else rule for rule in rules]
@@ -135,7 +135,7 @@ class ListenerRoute(_TestRoute):
     def list_other_routes(self, production: Sequence[Routing]) -> list[str]:
         """Return the ARNs of the listeners and rules that forward to the serving target group, but
         that deployments don't update. ``production`` has the routes that they do update."""
-        serving = {arn for route in production for arn in Rule(route.actions).used_groups}
+        serving = {arn for route in production for arn in ListenerRule(route.actions).used_groups}
         moved = {route.arn for route in production}
         names = {*map(group_name, serving)}
         return [

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from quorumshift.adapters.aws.client import ElbClient, paginate
-from quorumshift.domain.ecs.services import Placement
+from quorumshift.domain.ecs.services import NetworkPlacement
 from quorumshift.domain.ecs.task_definitions import parse_number
 
 type Json = Mapping[str, Any]
@@ -21,12 +21,12 @@ class Balancer:
     kind: str = ""
     scheme: str = ""
     vpc: str = ""
-    placement: Placement = field(default_factory=Placement)
+    placement: NetworkPlacement = field(default_factory=NetworkPlacement)
     dns_name: str = ""
 
 
 @dataclass(frozen=True, slots=True)
-class Rule:
+class ListenerRule:
     """A listener rule, or a listener's default actions."""
 
     actions: Sequence[Json] = ()
@@ -72,13 +72,13 @@ class Listener:
     port: int
     protocol: str = "HTTP"
     certificate: str = ""
-    route: Rule = Rule()
-    rules: tuple[Rule, ...] = ()
+    route: ListenerRule = ListenerRule()
+    rules: tuple[ListenerRule, ...] = ()
     verifies_clients: bool = False
     balancer: str = ""
 
     @property
-    def reachable_rules(self) -> list[Rule]:
+    def reachable_rules(self) -> list[ListenerRule]:
         """The rules, without the default one if another rule matches every request."""
         hides_default = any(rule.catches_all for rule in self.rules)
         return [rule for rule in self.rules if not (rule.is_default and hides_default)]
@@ -126,7 +126,7 @@ def describe_balancers(elbv2: ElbClient, **selector: Any) -> list[Balancer]:
             kind=balancer["Type"],
             scheme=balancer.get("Scheme", ""),
             vpc=balancer["VpcId"],
-            placement=Placement(
+            placement=NetworkPlacement(
                 subnets=tuple(zone["SubnetId"] for zone in balancer.get("AvailabilityZones", ())),
                 groups=tuple(balancer.get("SecurityGroups", ())),
             ),
@@ -147,16 +147,16 @@ def describe_listeners(elbv2: ElbClient, **selector: Any) -> Iterator[Listener]:
             port=listener["Port"],
             protocol=listener.get("Protocol", ""),
             certificate=(listener.get("Certificates") or [{}])[0].get("CertificateArn", ""),
-            route=Rule(listener.get("DefaultActions", ()), arn, is_default=True),
+            route=ListenerRule(listener.get("DefaultActions", ()), arn, is_default=True),
             verifies_clients=listener.get("MutualAuthentication", {}).get("Mode") == "verify",
             balancer=listener.get("LoadBalancerArn", ""),
         )
 
 
-def describe_rules(elbv2: ElbClient, **selector: Any) -> tuple[Rule, ...]:
+def describe_rules(elbv2: ElbClient, **selector: Any) -> tuple[ListenerRule, ...]:
     """Read the rules of a ``ListenerArn``, or those with the given ``RuleArns``."""
     return tuple(
-        Rule(
+        ListenerRule(
             actions=rule["Actions"],
             arn=rule.get("RuleArn", ""),
             is_default=rule.get("IsDefault", False),
@@ -201,7 +201,7 @@ def describe_target_health(elbv2: ElbClient, group: str) -> list[TargetHealth]:
     ]
 
 
-def select_rules(rules: Iterable[Rule], groups: Collection[str]) -> list[Rule]:
+def select_rules(rules: Iterable[ListenerRule], groups: Collection[str]) -> list[ListenerRule]:
     """Return the rules of one listener that send requests to the target groups with these names,
     by priority, with the default rule last. If none does, return those that give them weight 0."""
 

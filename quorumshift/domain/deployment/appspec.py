@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from quorumshift.domain.ecs.services import Capacity, Placement
+from quorumshift.domain.ecs.services import Capacity, NetworkPlacement
 
 HANDOVER_STAGE = "AfterAllowTraffic"
 """The stage at which the votes are handed over. CodeDeploy calls no hook after it."""
@@ -30,7 +30,7 @@ class Blueprint:
     container: str
     port: int
     platform_version: str | None
-    network: Placement | None
+    network: NetworkPlacement | None
     capacity: tuple[Capacity, ...]
 
 

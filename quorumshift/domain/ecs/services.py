@@ -14,7 +14,7 @@ ON_DEMAND, SPOT = "FARGATE", "FARGATE_SPOT"
 
 
 @dataclass(frozen=True, slots=True)
-class Placement:
+class NetworkPlacement:
     """The IDs of the subnets and security groups of tasks, functions or a load balancer."""
 
     subnets: tuple[str, ...] = ()
@@ -66,7 +66,7 @@ class TaskSettings:
     platform: str = ""
     launch_type: str = ""
     capacity: tuple[Capacity, ...] = ()
-    placement: Placement = Placement()
+    placement: NetworkPlacement = NetworkPlacement()
     targets: tuple[Target, ...] = ()
     described: Json = field(default_factory=dict, repr=False, compare=False)
 
@@ -97,7 +97,7 @@ class TaskSet(TaskSettings):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Service(TaskSettings):
+class ServiceDescription(TaskSettings):
     """An ECS service, which may have been deleted.
 
     ``sets``: its task sets or, if it has none, its deployments.
@@ -150,9 +150,9 @@ class Service(TaskSettings):
         return self.serving.targets or self.targets
 
 
-def parse_service(service: Json) -> Service:
+def parse_service(service: Json) -> ServiceDescription:
     configuration = service.get("deploymentConfiguration") or {}
-    return Service(
+    return ServiceDescription(
         **_parse_settings(service),
         name=service.get("serviceName", ""),
         arn=service.get("serviceArn", ""),
@@ -191,7 +191,7 @@ def _parse_settings(described: Json) -> dict[str, Any]:
             Capacity(entry["capacityProvider"], entry.get("weight", 0), entry.get("base", 0))
             for entry in described.get("capacityProviderStrategy") or ()
         ),
-        "placement": Placement(
+        "placement": NetworkPlacement(
             subnets=tuple(vpc.get("subnets", ())),
             groups=tuple(vpc.get("securityGroups", ())),
             public_ip=vpc.get("assignPublicIp") == "ENABLED",

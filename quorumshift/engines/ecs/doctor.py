@@ -39,7 +39,7 @@ from quorumshift.domain.deployment.existing_service import (
     listener_of,
 )
 from quorumshift.domain.deployment.strategy import list_hook_stages
-from quorumshift.domain.ecs.services import Service
+from quorumshift.domain.ecs.services import ServiceDescription
 from quorumshift.engines.blue_green.doctor import BlueGreenNeeds
 
 _RULE_KEYS = ("productionListenerRule", "testListenerRule")
@@ -101,7 +101,7 @@ class EcsNeeds(BlueGreenNeeds):
 NEEDS = EcsNeeds()
 
 
-def _parse_setup(service: Service, name: str) -> DeploymentSetup:
+def _parse_setup(service: ServiceDescription, name: str) -> DeploymentSetup:
     """Convert a service to the deployment settings that ``doctor`` checks."""
     configuration = service.configuration
     alarms = configuration.get("alarms") or {}

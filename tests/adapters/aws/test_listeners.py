@@ -9,7 +9,7 @@ import pytest
 
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.listeners import ListenerReader, ListenerRoute
-from quorumshift.adapters.aws.load_balancer import Rule, select_rules
+from quorumshift.adapters.aws.load_balancer import ListenerRule, select_rules
 from quorumshift.domain.deployment.serving import ForwardedGroup
 from quorumshift.domain.errors import MissingResource
 from tests.adapters.aws.api import Api
@@ -125,7 +125,7 @@ def test_the_services_rules_are_found_by_target_group(path, of_rule, of_default,
     rule, default = (make_listener(80, **one)["DefaultActions"] for one in (of_rule, of_default))
     conditions = [{"Field": "path-pattern", "Values": [path]}]
     rules = [
-        Rule(default, priority="default", is_default=True),
-        Rule(rule, priority="1", conditions=conditions),
+        ListenerRule(default, priority="default", is_default=True),
+        ListenerRule(rule, priority="1", conditions=conditions),
     ]
     assert [one.priority for one in select_rules(rules, ["arn:ours"])] == selected

@@ -19,7 +19,7 @@ from quorumshift.adopt.drafting import draft_running_service
 from quorumshift.adopt.obstacles import list_to_dos
 from quorumshift.adopt.running_service import RunningService, Safeguards, short_name
 from quorumshift.config import Configuration, load
-from quorumshift.domain.ecs.services import Capacity, Placement, Service, Target
+from quorumshift.domain.ecs.services import Capacity, NetworkPlacement, ServiceDescription, Target
 from quorumshift.domain.ecs.task_definitions import Container, Definition
 from quorumshift.names import HOOKS, Names
 
@@ -51,7 +51,7 @@ CODEDEPLOY_SERVICE = RunningService(
     desired=5,
     definition=DEFINITION,
     target=Target(container="server", port=8000),
-    ecs=Service(capacity=(Capacity("FARGATE_SPOT", 1), Capacity("FARGATE", base=3))),
+    ecs=ServiceDescription(capacity=(Capacity("FARGATE_SPOT", 1), Capacity("FARGATE", base=3))),
     vpc="vpc-0c1a5e0d2f4b6a798",
     subnets=("subnet-01f2e3d4c5b6a7980", "subnet-02f2e3d4c5b6a7980"),
     security_groups=("sg-0a1b2c3d4e5f60718",),
@@ -59,7 +59,7 @@ CODEDEPLOY_SERVICE = RunningService(
     balancer=Balancer(
         BALANCER,
         dns_name="orders-1.eu-west-1.elb.amazonaws.com",
-        placement=Placement(groups=("sg-0b1b2c3d4e5f60718",)),
+        placement=NetworkPlacement(groups=("sg-0b1b2c3d4e5f60718",)),
     ),
     groups=(f"{ARN}:targetgroup/a/73e2d6bc24d8a067", f"{ARN}:targetgroup/b/0467ef3c8400ae65"),
     production=Listener(f"{LISTENER}/f2f7dc8efc522ab2", 80),
@@ -298,7 +298,7 @@ def test_environment_name_comes_from_tags_then_the_cluster_name_then_defaults_to
 ):
     described = {"tags": [{"key": key, "value": value} for key, value in tags.items()]}
     drafted = draft_running_service(
-        replace(CODEDEPLOY_SERVICE, cluster=cluster, ecs=Service(described=described))
+        replace(CODEDEPLOY_SERVICE, cluster=cluster, ecs=ServiceDescription(described=described))
     )
     assert tomllib.loads(drafted)["environment"] == {"name": name}
 
@@ -325,16 +325,24 @@ WITH_SECRETS = serve(Container("app", secrets={"A": SECRET, "B": f"{SECRET}:b"})
     ("changed", "key", "value"),
     [
         ({"target_group": OTHER_HEALTH_PORT}, "service.health_port", 8001),
-        ({"ecs": Service(grace_seconds=90)}, "service.health_grace_seconds", 90),
+        ({"ecs": ServiceDescription(grace_seconds=90)}, "service.health_grace_seconds", 90),
         (
             {"definition": replace(DEFINITION, cpu=0)},
             "service.memory",
             None,
         ),  # CPU and memory are drafted only together
         ({"definition": replace(DEFINITION, memory=0)}, "service.cpu", None),
-        ({"ecs": Service(capacity=(Capacity("FARGATE_SPOT", 1),))}, "service.on_demand_base", None),
+        (
+            {"ecs": ServiceDescription(capacity=(Capacity("FARGATE_SPOT", 1),))},
+            "service.on_demand_base",
+            None,
+        ),
         # The base applies only with Spot.
-        ({"ecs": Service(capacity=(Capacity("FARGATE", 1, 3),))}, "service.on_demand_base", None),
+        (
+            {"ecs": ServiceDescription(capacity=(Capacity("FARGATE", 1, 3),))},
+            "service.on_demand_base",
+            None,
+        ),
         ({"definition": replace(DEFINITION, task_role="runs")}, "adopt.task_role", "runs"),
         (WITH_SECRETS, "adopt.secrets", None),
         (
@@ -374,7 +382,7 @@ def test_capacity_providers_are_sorted_by_name() -> None:
     text = draft_running_service(
         replace(
             CODEDEPLOY_SERVICE,
-            ecs=Service(capacity=(Capacity("FARGATE_SPOT", 3), Capacity("FARGATE", 1))),
+            ecs=ServiceDescription(capacity=(Capacity("FARGATE_SPOT", 3), Capacity("FARGATE", 1))),
         )
     )
     assert "capacity_providers = { FARGATE = 1, FARGATE_SPOT = 3 }" in text.splitlines()

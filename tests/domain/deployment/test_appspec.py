@@ -1,7 +1,7 @@
 """Tests the generated AppSpec, which must be complete because CodeDeploy drops omitted settings."""
 
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE, Blueprint, build_app_spec
-from quorumshift.domain.ecs.services import ON_DEMAND, SPOT, Capacity, Placement
+from quorumshift.domain.ecs.services import ON_DEMAND, SPOT, Capacity, NetworkPlacement
 from quorumshift.names import HOOKS as ASKED
 
 ARN = "arn:aws:ecs:eu-west-1:123456789012:task-definition/sample:12"
@@ -13,7 +13,7 @@ def test_appspec_includes_the_services_platform_network_capacity_and_hooks() -> 
         container="app",
         port=8080,
         platform_version="1.4.0",
-        network=Placement(("subnet-1", "subnet-2"), ("sg-1",), public_ip=True),
+        network=NetworkPlacement(("subnet-1", "subnet-2"), ("sg-1",), public_ip=True),
         capacity=(Capacity("FARGATE_SPOT", weight=100, base=1),),
     )
     assert build_app_spec(ARN, blueprint, HOOKS) == {
@@ -48,7 +48,9 @@ def test_appspec_includes_the_services_platform_network_capacity_and_hooks() -> 
 
 
 def test_public_ip_is_disabled_by_default() -> None:
-    spec = build_app_spec(ARN, Blueprint("app", 80, None, Placement(("subnet-1",), ()), ()), HOOKS)
+    spec = build_app_spec(
+        ARN, Blueprint("app", 80, None, NetworkPlacement(("subnet-1",), ()), ()), HOOKS
+    )
     network = spec["Resources"][0]["TargetService"]["Properties"]["NetworkConfiguration"]
     assert network["AwsvpcConfiguration"]["AssignPublicIp"] == "DISABLED"
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from quorumshift.adapters.aws.client import EcsClient, chunks, paginate
 from quorumshift.adapters.aws.newer_fields import RAW
-from quorumshift.domain.ecs.services import Service, parse_service
+from quorumshift.domain.ecs.services import ServiceDescription, parse_service
 from quorumshift.domain.ecs.task_definitions import Definition, parse_definition
 
 MAX_SERVICES_PER_CALL = 10
@@ -15,7 +15,7 @@ _MAX_TASKS_PER_CALL = 100
 
 def describe_services(
     ecs: EcsClient, cluster: str, names: Sequence[str], *, tags: bool = False, whole: bool = False
-) -> Iterator[Service]:
+) -> Iterator[ServiceDescription]:
     """Yield the services that ECS knows, including recently deleted ones.
 
     With ``whole``, ``described`` is the response's own JSON, which has the fields that the SDK
@@ -29,7 +29,7 @@ def describe_services(
 
 def find_service(
     ecs: EcsClient, cluster: str, name: str, *, tags: bool = False, whole: bool = False
-) -> Service | None:
+) -> ServiceDescription | None:
     """Return the active service of this name, if there is one."""
     services = describe_services(ecs, cluster, [name], tags=tags, whole=whole)
     return next((service for service in services if service.is_active), None)

@@ -28,7 +28,7 @@ from quorumshift.domain.cluster.replacement import (
 )
 from quorumshift.domain.deployment.appspec import Blueprint
 from quorumshift.domain.deployment.progress import TaskFailure
-from quorumshift.domain.ecs.services import SPOT, Service, parse_task_set
+from quorumshift.domain.ecs.services import SPOT, ServiceDescription, parse_task_set
 from quorumshift.domain.ecs.task_definitions import Definition
 from quorumshift.domain.errors import ChangeRefused, MissingResource
 from quorumshift.domain.handover.lock_record import (
@@ -119,7 +119,7 @@ class EcsServiceSize:
             if aws_error_code(error) != "InvalidParameterException":  # ECS has forgotten it
                 raise
 
-    def _described(self) -> Service:
+    def _described(self) -> ServiceDescription:
         (service,) = describe_services(self._ecs, self._cluster, [self._service])
         return service
 

@@ -13,7 +13,7 @@ from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.service import EcsService
 from quorumshift.domain.cluster.observation import Colour, Replacement, Task
 from quorumshift.domain.cluster.replacement import TAG as REPLACED
-from quorumshift.domain.ecs.services import Capacity, Placement
+from quorumshift.domain.ecs.services import Capacity, NetworkPlacement
 from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.handover.lock_record import TAG, LockRecord
 from tests.adapters.aws.api import Api
@@ -413,7 +413,7 @@ def test_blueprint_has_the_primary_task_sets_settings_and_the_services_platform_
     """The blueprint holds the settings with which the next task set is created."""
     adapter, _ = make_service([])
     blueprint = adapter.blueprint(8080)
-    assert blueprint.network == Placement(("subnet-1",), ("sg-1",), public_ip=False)
+    assert blueprint.network == NetworkPlacement(("subnet-1",), ("sg-1",), public_ip=False)
     assert blueprint.capacity == (Capacity("FARGATE_SPOT", 100, 1),)
     assert blueprint.platform_version == "LATEST", "what was set, not what it was by then"
     assert adapter.live() == f"{DEFINITION}11"
