@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from quorumshift.ports.raft import MemberRestart
     from quorumshift.ports.tasks import RunningServers
     from quorumshift.ports.traffic import Probe
+    from quorumshift.usecases.cluster.observer import HealthWait
     from quorumshift.usecases.deployment.approvals import Approver
     from quorumshift.usecases.deployment.blue_repair import BlueRepair
     from quorumshift.usecases.deployment.client_check import LeaderTrial
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
     from quorumshift.usecases.deployment.pre_deploy import PreDeploySteps
     from quorumshift.usecases.deployment.preflight import Preflight
     from quorumshift.usecases.deployment.routing_check import RoutingCheck
+    from quorumshift.usecases.deployment.verify_raft import RaftVerifier
 
 _STOP_SECONDS = 3
 """How long a stop waits for each response of the log that records who requested it."""
@@ -70,6 +72,22 @@ class DeploymentWiring:
         from quorumshift.usecases.deployment.preflight import Preflight
 
         return Preflight(self.shared.deployments, self.shared.handovers, self.shared.clock)
+
+    def verifier(self, observer: HealthWait, *, is_blue_green: bool) -> RaftVerifier:
+        """Build the check that precedes a deployment, for ``VerifyRaft`` and ``--dry-run``."""
+        from quorumshift.usecases.deployment.verify_raft import RaftVerifier
+
+        shared = self.shared
+        return RaftVerifier(
+            observer=observer,
+            find_active_deployment=lambda: shared.deployments.active(),
+            read_alarms=lambda: shared.alarms.describe(),
+            find_blue_alarms=self.find_blue_alarms,
+            search_for_data=lambda: self.data_search.search_all_tasks(),
+            list_other_routes=self.list_other_routes,
+            is_blue_green=is_blue_green,
+            declines_backups=shared.settings.declines_backups,
+        )
 
     @property
     def data_search(self) -> DataSearch:

@@ -28,7 +28,6 @@ from quorumshift.domain.serialization import to_json
 from quorumshift.report.read.live_service import LiveService
 from quorumshift.report.read.modes import choose_forecaster
 from quorumshift.usecases.cluster.observer import HealthWait
-from quorumshift.usecases.deployment.verify_raft import RaftVerifier
 from quorumshift.wiring import Wiring
 from quorumshift.wiring.deployment import DeploymentWiring
 
@@ -105,12 +104,14 @@ def _verify(service: LiveService, request: Request, revision: RevisionChange) ->
         deployed = _wire_as_deployed(service).job(DeploymentWiring)
         return _check_if_permitted(service, "the listeners", deployed.list_other_routes) or []
 
-    RaftVerifier(
-        observer=_RemoteObserver(service).allow_degraded(bool(request.allow_degraded)),
-        find_active_deployment=lambda: service.wiring.deployments.active(),
-        read_alarms=lambda: service.wiring.alarms.describe(),
-        find_blue_alarms=list,
-        search_for_data=lambda: None,
-        list_other_routes=list_other_routes,
+    verifier = service.wiring.job(DeploymentWiring).verifier(
+        _RemoteObserver(service).allow_degraded(bool(request.allow_degraded)),
         is_blue_green=service.configuration.is_blue_green,
-    ).verify(DeployState({"request": to_json(request)}, revision=revision))
+    )
+    verifier = replace(
+        verifier,
+        list_other_routes=list_other_routes,
+        search_for_data=lambda: None,  # only the Lambda functions can reach the tasks
+        find_blue_alarms=list,  # ignored alarms never cause a refusal
+    )
+    verifier.verify(DeployState({"request": to_json(request)}, revision=revision))
