@@ -53,6 +53,7 @@ updates:
       - /examples/http/*
       - /packages/guard/quorumshift_guard/servers/*/starter
       - /quorumshift/servers/*/starter
+      - /packages/guard/quorumshift_guard/servers/*/starter
     schedule:
       interval: weekly
     cooldown:

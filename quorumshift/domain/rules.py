@@ -30,7 +30,7 @@ class ReplacementReason(StrEnum):
 
 
 class Rule(StrEnum):
-    """Why a due node must wait. ``guard/decisions/rules.py`` has a row for each."""
+    """Why a due node must wait. The guard's ``decisions/rules.py`` has a row for each."""
 
     TWINS = "twins"
     CLUSTER_UNKNOWN = "cluster-unknown"

@@ -1,5 +1,5 @@
-"""Support for each type of server, with one package per type. ``base`` defines their interface.
+"""The servers that blue/green supports, with one package each. ``base`` defines their interface.
 
-``declared`` supports other servers through readiness checks in ``quorumshift.toml``. Use
+Those that only the guard supports are in ``quorumshift_guard.servers``. Use
 ``quorumshift.registry`` to look up a server.
 """

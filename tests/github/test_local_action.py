@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+import zipfile
 
 import pytest
 
@@ -45,6 +46,15 @@ def test_the_zip_has_every_module_that_a_configuration_needs(copy):
     environment = {**NO_ACCOUNT, "PYTHONPATH": str(copy / local_action.MODULES)}
     command = [sys.executable, "-S", "-P", "-c", READ_EACH_FILE, ROOT / "quorumshift.toml", *files]
     subprocess.run(command, env=environment, check=True)
+
+
+def test_a_pipelines_copy_reads_its_configuration_without_the_guard(tmp_path):
+    starter.write_new_files(local_action.build_files(tmp_path, with_guard=False))
+    modules = tmp_path / local_action.MODULES
+    assert not [name for name in zipfile.ZipFile(modules).namelist() if "_guard/" in name]
+    files = [ROOT / "quorumshift.toml", ROOT / "examples/etcd/quorumshift.toml"]
+    command = [sys.executable, "-S", "-P", "-c", READ_EACH_FILE, *files]
+    subprocess.run(command, env={**NO_ACCOUNT, "PYTHONPATH": str(modules)}, check=True)
 
 
 def test_a_copy_rolls_back_although_a_later_release_wrote_the_configuration(copy):

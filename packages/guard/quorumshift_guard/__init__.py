@@ -1,4 +1,4 @@
-"""The guard of rolling deployments. The engine ``rolling`` wires and provisions it.
+"""The guard of rolling deployments. It builds on ``quorumshift``, which never imports it.
 
 Begin with ``loop``, and then read ``decisions.routines``, which lists all that it does.
 
@@ -13,6 +13,18 @@ Begin with ``loop``, and then read ``decisions.routines``, which lists all that 
 ``migration``    converts what earlier releases stored
 ``views``        the wording of the messages
 ===============  ===========================================================================
+
+These packages connect it to the rest of quorumshift, which loads them through its registry.
+
+=============  =================================================================
+``engine``     the ``rolling`` engine: its keys, Lambda functions and checks
+``workflows``  its two state machines
+``tasks``      its Lambda handlers
+``infra``      its stack, and the Terraform module
+``cli``        its commands, and the GitHub action's ``wait``
+``report``     its part of ``status``, ``plan`` and ``watch``
+``servers``    the servers that only the guard supports
+=============  =================================================================
 
 ``register_task_definition``, ``create_deployment`` and ``stop_deployment`` implement the states of
 an execution around its polls.

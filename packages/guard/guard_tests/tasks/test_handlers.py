@@ -11,9 +11,8 @@ from guard_tests.simulations.daily_snapshots import open_terminal_with_snapshots
 from guard_tests.simulations.terminal import terminal
 from quorumshift.domain.recovery.quorum_recovery import Recovered, RecoveryDecision, RecoveryPlan
 from quorumshift.usecases.recovery.recover import QuorumRecovery
-from quorumshift_guard.tasks import recover
+from quorumshift_guard.tasks import recover, release_locks
 from quorumshift_guard.tasks.wiring import deployments
-from tasks import release_locks
 from tests.crash.functions import Context, Invocation
 
 

@@ -137,6 +137,7 @@ _RELEASE_LOCKS = FunctionSpec(
     (*LOCK_TASKS, "ecs:ListTasks", READ_STACK, ASK_RECONCILE),
     "Verifies the installation, and releases all locks when this stack is deleted",
     timeout_seconds=290,
+    module="quorumshift_guard.tasks.release_locks",
 )
 
 
