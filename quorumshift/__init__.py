@@ -19,7 +19,7 @@ Imports go from the top of this table to the bottom. ``scripts/imports.toml`` ha
 ``probe``     Tests undocumented AWS behaviour, and users' own Raft servers
 ``doctor``    Checks the prerequisites for a deployment
 ``report``    Formats status, plans and deployment history
-``wiring``    Builds the objects that handlers and commands use
+``wiring``    Builds the objects that handlers and commands use, with a module per job
 ``engines``   The blue/green engines: CodeDeploy and ECS
 ``servers``   Support for each type of server, such as etcd
 ``updates``   Refuses stack updates that would harm the running service
