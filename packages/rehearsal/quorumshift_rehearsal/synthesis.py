@@ -38,7 +38,8 @@ IN_USE_SECONDS = 7200
 """How long a process may keep reading an assembly after requesting it."""
 DEADLINE_SECONDS = 300
 _WORK_FOLDER_PREFIX = "synth-"
-_CDK_APP_PATTERNS = ("cdk.json", "infra/**/*.py", "workflows/golden/*.json")
+_APP_FOLDERS = ("infra", "tasks", "workflows")
+_SOURCE_SUFFIXES = (".py", ".json", ".toml")
 
 
 def get_assembly(
@@ -131,23 +132,16 @@ def cache_folder() -> Path:
 
 
 def _list_source_files() -> dict[str, Path]:
-    """Return an assembly's source files by relative name: the CDK app, the Lambda code, and the
-    configuration reader, which the Lambda code doesn't include."""
-    app = {
-        file.relative_to(ROOT).as_posix(): file
-        for pattern in _CDK_APP_PATTERNS
-        for file in ROOT.glob(pattern)
+    """Return every file that the CDK app might read, by relative name. It imports modules from all
+    over quorumshift, so this lists whole packages."""
+    package = bundle.list_lambda_sources(ROOT, with_guard=False)["quorumshift/__init__.py"].parent
+    folders = (package, bundle.find_module_path(GUARD), *(ROOT / name for name in _APP_FOLDERS))
+    return {file.name: file for file in ROOT.glob("cdk.json")} | {
+        file.relative_to(folder.parent).as_posix(): file
+        for folder in folders
+        for file in folder.rglob("*")
+        if file.suffix in _SOURCE_SUFFIXES
     }
-    guard = bundle.find_module_path(GUARD)
-    app |= {
-        file.relative_to(guard.parent).as_posix(): file
-        for pattern in _CDK_APP_PATTERNS
-        for file in guard.glob(pattern)
-    }
-    bundled = bundle.list_lambda_sources(ROOT, with_guard=True)
-    folder = bundled["quorumshift/config/settings.py"].parent
-    readers = ("inheritance.py", "reading.py")
-    return app | bundled | {f"quorumshift/config/{name}": folder / name for name in readers}
 
 
 def _hash_part(digest: Any, part: bytes) -> None:
