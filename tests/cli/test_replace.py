@@ -122,12 +122,12 @@ def test_a_task_id_prefix_selects_a_node_only_if_unique_and_at_least_six_charact
         replace(node, task=f"task/{one}") for node, one in zip(observation.nodes, ids, strict=True)
     ]
     observation = replace(observation, nodes=tuple(nodes))
-    assert verb._find(observation, SimpleNamespace(node="77b0e1", yes=True)) is nodes[2]
+    assert verb.find_node(observation, SimpleNamespace(node="77b0e1", yes=True)) is nodes[2]
     for text in ("3f9a2c", "77b0e"):
         with pytest.raises(
             InvalidRequest, match="not found; run `quorumshift status` to list the nodes"
         ):
-            verb._find(observation, SimpleNamespace(node=text, yes=True))
+            verb.find_node(observation, SimpleNamespace(node=text, yes=True))
 
 
 def start_and_interrupt_replacement(
