@@ -3,7 +3,7 @@
 import time
 
 from benchmarks.page import Section, format_section, format_spread
-from tests.cli.fake_region import Region
+from guard_tests.cli.fake_region import Region
 
 GUARDS = 100
 PIPELINES = 20

@@ -70,7 +70,7 @@ def build_raft_client(settings: Settings) -> RaftControl:
     return Wiring(settings, {}.__getitem__).raft
 
 
-FUNCTIONS_OF = {name: build_engine_specs(registry.engine(name)) for name in registry.ENGINES}
+FUNCTIONS_OF = {name: build_engine_specs(registry.engine(name)) for name in registry.list_engines()}
 """Each Lambda function's spec, including its IAM actions, by engine and function name."""
 EVERY_SPEC = [spec for name in ("codedeploy", "ecs") for spec in FUNCTIONS_OF[name].values()]
 """The specs of the blue/green engines, in which each function has its own role."""

@@ -2,15 +2,26 @@
 
 Only the quick suite runs by default. To run other tests, name their file or the test itself, or
 pass ``--suite`` or ``-m``.
+
+If ``packages/guard`` is deleted, the tests with the ``guard`` marker and the folders in
+``WHOLE_PRODUCT_FOLDERS`` are left out. A test gets that marker automatically if one of its
+parameters names the guard, its engine, one of its servers or ``testdata/rolling.toml``.
 """
 
 import re
+from pathlib import Path
 
 import pytest
 
-from tests.source_files import HAS_GUARD
+from quorumshift.config.choices import ENGINES, GUARD, SERVERS
+from tests.source_files import HAS_GUARD, ROOT
 
 QUICK, EXTENDED, SLOW, ALL = "quick", "extended", "slow", "all"
+WHOLE_PRODUCT_FOLDERS = ("tests/benchmarks", "tests/docs", "tests/releases", "tests/wheels")
+"""These test the product as it's released, so they may import the guard and its tests."""
+_GUARD_PARAMETERS = {"guard"} | {
+    name for name, package in (ENGINES | SERVERS).items() if package.startswith(GUARD)
+}
 
 
 def suite_of(markers):
@@ -39,7 +50,16 @@ def pytest_addoption(parser):
     )
 
 
+def pytest_ignore_collect(collection_path):
+    if not HAS_GUARD and collection_path in (ROOT / name for name in WHOLE_PRODUCT_FOLDERS):
+        return True
+    return None
+
+
 def pytest_itemcollected(item):
+    parameters = item.callspec.params.values() if hasattr(item, "callspec") else ()
+    if any(map(_names_guard, parameters)):
+        item.add_marker("guard")
     if "aws" in item.fixturenames:  # starts the embedded AWS
         item.add_marker("extended")
 
@@ -70,6 +90,13 @@ def pytest_terminal_summary(terminalreporter, config):
         terminalreporter.write_line(
             "Only quick tests run by default. For the others, name a test file or pass --suite."
         )
+
+
+def _names_guard(parameter):
+    if isinstance(parameter, Path):
+        return parameter.name == "rolling.toml"
+    # A simulation's engine can have options, as in "rolling:static".
+    return isinstance(parameter, str) and parameter.partition(":")[0] in _GUARD_PARAMETERS
 
 
 def _build_selector(config):

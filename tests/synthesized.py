@@ -18,6 +18,7 @@ from quorumshift_rehearsal.database.authority import ca_file
 from quorumshift_rehearsal.greenfield import build_plain_http_overrides
 from quorumshift_rehearsal.synthesis import ROOT, ConfigInput, get_assemblies
 from tests.config.sample_keys import ALL, CERTIFICATE, VPC
+from tests.source_files import HAS_GUARD
 
 LAUNCHED = ROOT / "examples" / "etcd" / "quorumshift.toml"
 """The etcd example, which uses the launcher."""
@@ -244,7 +245,7 @@ def _common() -> list[ConfigInput]:
         *((ETCD, overrides) for overrides in ({}, BY_ECS, ADOPTS_EVERYTHING)),
         (SNAKETRON, with_database(**SLACK_SECRET)),
         (ADOPT, {}),
-        (ROLLING, {}),
+        *([(ROLLING, {})] if HAS_GUARD else []),
     ]
 
 
@@ -268,6 +269,13 @@ def _variants() -> list[ConfigInput]:
         (ETCD, ACCOUNT_RESTRICTIONS),
         *((HTTP, BOOTSTRAPPED | more) for more in ({}, BY_ECS, BY_ECS | WITHOUT_RECONCILE)),
         *((SMALLEST, overrides) for overrides in (STOCK, STOCK_BY_ECS, AT_THE_LIMITS)),
+        *(_list_guard_variants() if HAS_GUARD else []),
+        (SMALLEST, NON_ASCII),
+    ]
+
+
+def _list_guard_variants() -> list[ConfigInput]:
+    return [
         *((ROLLING, overrides) for overrides in (NINE_SERVICE_GUARD, SINGLE_SERVICE_GUARD)),
         *((ROLLING, overrides) for overrides in (READY_BY_HTTP, READY_BY_ECS)),
         *((ROLLING, overrides) for overrides in (NAMED_AFTER_A_SERVICE, IN_A_COMPANY)),
@@ -275,7 +283,6 @@ def _variants() -> list[ConfigInput]:
         (ROLLING, OBSERVES),
         (ROLLING, STATED_PRODUCTION),
         (SMALLEST, CREATED_ROLLING),
-        (SMALLEST, NON_ASCII),
     ]
 
 

@@ -5,12 +5,14 @@ uses ``is_blue_green``. Import cycles must not span packages.
 """
 
 import ast
+import re
 
 import grimp
 import pytest
 
 from quorumshift import registry
-from tests.source_files import HAS_GUARD, list_product_modules
+from tests.source_files import HAS_GUARD, list_product_modules, search_source_files
+from tests.suites import WHOLE_PRODUCT_FOLDERS
 
 pytestmark = pytest.mark.extended
 
@@ -100,6 +102,17 @@ def test_servers_and_engines_are_not_referenced_outside_their_packages():
 )
 def test_scanner_detects_a_planted_server_or_engine_reference(planted):
     assert list(find_plugin_references(planted, "quorumshift.cli.main"))
+
+
+def test_only_the_tests_of_the_whole_product_import_the_guard():
+    """The others must run if ``packages/guard`` is deleted (see ``tests/guard_harness.py``)."""
+    importers = {
+        file
+        for file, line in search_source_files("guard_tests", "quorumshift_guard")
+        if file.startswith("tests/") and not file.startswith(WHOLE_PRODUCT_FOLDERS)
+        if re.match(r"\s*(from|import) (guard_tests|quorumshift_guard)\b", line)
+    }
+    assert importers == set()
 
 
 def build_import_graph():

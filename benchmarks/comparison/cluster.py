@@ -13,7 +13,7 @@ from greenlet import getcurrent
 
 from guard_tests.crash import scheduler
 from guard_tests.crash.world import KINDS, OLD, RollingWorld
-from guard_tests.simulations.terminal import Terminal, keyboard
+from guard_tests.simulations.terminal import GuardTerminal, keyboard
 from quorumshift.cli.main import main
 from tests.crash import service as task_timing
 from tests.crash.faults import read
@@ -78,7 +78,9 @@ class Cluster:
             stack.enter_context(contextlib.redirect_stdout(self._stdout))
             stack.enter_context(contextlib.redirect_stderr(_Output()))
             stack.callback(self._hub.close)
-            Terminal(self.world, folder, "")  # writes the file, and adds the APIs that commands use
+            GuardTerminal(
+                self.world, folder, ""
+            )  # writes the file, and adds the APIs that commands use
             self._configuration = folder / "quorumshift.toml"
             process = self._hub.spawn(script)
             self._hub.run(lambda: process.over, 30 * DAY)

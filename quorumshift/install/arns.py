@@ -1,8 +1,8 @@
 """Lists the ARNs of one guard's resources, for its IAM policies.
 
 The ARNs use full names, because ``etcd-*`` would also match a team's ``etcd-backup``, and every
-resource of a guard named ``etcd-staging``. ``tests/install/test_policies.py`` compares them with
-the templates.
+resource of a guard named ``etcd-staging``. ``guard_tests/cli/install/test_policies.py`` compares
+them with the templates.
 """
 
 from quorumshift.config import Configuration

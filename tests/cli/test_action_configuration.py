@@ -16,7 +16,6 @@ from pathlib import Path
 import pytest
 
 from awsstage.testing.isolation import NO_ACCOUNT
-from guard_tests.simulations.terminal import terminal
 from quorumshift.cli.action.configuration import read_safeguards
 from quorumshift.cli.action.request import BadInput, asked
 from quorumshift.config import load
@@ -34,6 +33,7 @@ from tests.crash.aws import ALARM
 from tests.crash.machines import DEPLOY
 from tests.crash.world import FIRST
 from tests.github.push_inputs import compute_push_inputs
+from tests.guard_harness import import_guard_harness
 from tests.service_lifecycle.simulation import SimulatedService
 
 COMMIT = "0a1b2c3"
@@ -197,7 +197,9 @@ def test_production_file_deploys_to_staging_with_a_warning(service):
 
 @pytest.mark.extended
 @pytest.mark.parametrize("given", [{"image": "v2"}, {"task_definition": "current"}])
+@pytest.mark.guard
 def test_staging_file_cannot_deploy_to_a_production_guard(tmp_path, given):
+    terminal = import_guard_harness("simulations.terminal").terminal
     with terminal("double", tmp_path) as cli:  # writes a guard's quorumshift.toml
         install_as("prod")
         Path(FILE).write_text(f'{Path(FILE).read_text()}[environment]\nname = "staging"')

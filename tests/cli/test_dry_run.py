@@ -6,10 +6,10 @@ import pytest
 
 from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
 from quorumshift.usecases.cluster.observer import Observer
+from tests.cli.simulated import on_call as scenarios
+from tests.cli.simulated.on_call import faults, shell
+from tests.cli.simulated.shell import BLUE_GREEN, GUARDED, PER_NODE
 from tests.crash.aws import ALARM
-from tests.docs import scenarios
-from tests.docs.scenarios import faults, shell
-from tests.docs.shell import BLUE_GREEN, GUARDED, PER_NODE
 
 __all__ = ["faults", "shell"]
 pytestmark = pytest.mark.extended

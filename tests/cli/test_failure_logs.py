@@ -10,11 +10,11 @@ import pytest
 from quorumshift.cli.main import build_parser
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.failure import suggest_logs
+from tests.cli.simulated import on_call as scenarios
+from tests.cli.simulated.on_call import faults, shell
+from tests.cli.simulated.shell import BLUE_GREEN, GUARDED
 from tests.cli.task_output import TaskOutput
 from tests.crash.aws import ALARM
-from tests.docs import scenarios
-from tests.docs.scenarios import faults, shell
-from tests.docs.shell import BLUE_GREEN, GUARDED
 
 __all__ = ["faults", "shell"]
 pytestmark = pytest.mark.extended
@@ -41,7 +41,7 @@ def use_terminal(monkeypatch):
             return True
 
     monkeypatch.delenv("CI", raising=False)
-    monkeypatch.setattr("tests.docs.shell.io", type("io", (), {"StringIO": Terminal}))
+    monkeypatch.setattr("tests.cli.simulated.shell.io", type("io", (), {"StringIO": Terminal}))
 
 
 def read_report(shell, options=""):

@@ -47,6 +47,7 @@ def test_each_starter_uses_the_resources_that_the_estimate_prices(init, server, 
     assert not configuration.adopt.looked_for
 
 
+@pytest.mark.guard
 def test_a_guard_for_a_running_cluster_gets_no_estimate(init):
     """RabbitMQ is a preset, so its configuration guards an existing cluster instead of creating
     one."""

@@ -51,6 +51,7 @@ def test_init_prints_the_rules_that_it_cannot_write(tmp_path, capsys):
     assert "!/launcher.pyz" in capsys.readouterr().out
 
 
+@pytest.mark.guard
 def test_a_configuration_alone_needs_no_rules(tmp_path):
     assert init(tmp_path, "rabbitmq") == 0
     assert [file.name for file in tmp_path.iterdir()] == ["quorumshift.toml"]

@@ -25,7 +25,9 @@ def type_in_terminal(monkeypatch, text):
     monkeypatch.setattr("sys.stdin", io.StringIO(text))
 
 
-@pytest.mark.parametrize("options", ["", "--server etcd", "--server rabbitmq"])
+@pytest.mark.parametrize(
+    "options", ["", "--server etcd", pytest.param("--server rabbitmq", marks=pytest.mark.guard)]
+)
 def test_the_option_sets_the_recipient_without_a_prompt(file, monkeypatch, capsys, options):
     type_in_terminal(monkeypatch, "")
     assert init(file, "--email", ADDRESS, *options.split()) == 0

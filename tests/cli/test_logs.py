@@ -11,10 +11,10 @@ from quorumshift.cli.commands import logs as command
 from quorumshift.cli.main import build_parser, main
 from quorumshift.domain.arns import arn_suffix
 from tests.adapters.aws.api import make_client_error
+from tests.cli.simulated import on_call as scenarios
+from tests.cli.simulated.on_call import faults, shell
+from tests.cli.simulated.shell import BLUE_GREEN, GUARDED, PER_NODE
 from tests.cli.task_output import TaskOutput
-from tests.docs import scenarios
-from tests.docs.scenarios import faults, shell
-from tests.docs.shell import BLUE_GREEN, GUARDED, PER_NODE
 from tests.report.schema_validation import list_schema_errors
 
 __all__ = ["faults", "shell"]

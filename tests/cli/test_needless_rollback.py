@@ -40,6 +40,7 @@ def test_the_state_machine_refuses_previous_after_a_rollback_with_advice_that_wo
 
 @pytest.mark.extended
 @pytest.mark.parametrize("pipeline", ["codedeploy"], indirect=True)
+@pytest.mark.guard
 def test_previous_does_not_cancel_a_release_that_is_still_migrating(pipeline):
     release = pipeline.start("release", image=pipeline.push())
     pipeline.until(lambda: pipeline.world.is_migrating)
@@ -51,6 +52,7 @@ def test_previous_does_not_cancel_a_release_that_is_still_migrating(pipeline):
 
 
 @pytest.mark.extended
+@pytest.mark.guard
 def test_a_scripted_rollback_is_refused_after_a_failed_release_but_not_after_a_good_one(pipeline):
     cli = pipeline.cli
     cli.run(3, f"deploy --image {pipeline.push(crashes=True)} --yes")
@@ -68,6 +70,7 @@ def test_a_scripted_rollback_is_refused_after_a_failed_release_but_not_after_a_g
 
 
 @pytest.mark.slow
+@pytest.mark.guard
 def test_a_person_can_confirm_a_rollback_after_a_failed_release(pipeline, monkeypatch):
     pipeline.deploy("bad", image=pipeline.push(crashes=True))
     monkeypatch.setattr("quorumshift.cli.commands.deploy.has_terminal", lambda: True)

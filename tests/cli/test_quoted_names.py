@@ -31,6 +31,7 @@ def test_advice_about_an_execution_selects_that_execution(name):
 
 @pytest.mark.extended
 @NAMES
+@pytest.mark.guard
 def test_status_and_watch_print_commands_that_select_the_execution(name, tmp_path):
     with open_pipeline(GUARD, tmp_path) as pipeline:
         pipeline.start(name, image=pipeline.push())

@@ -243,6 +243,7 @@ def test_without_a_terminal_recover_requires_confirm_with_the_service_name(
     assert restart.asked == [BLUE_1]
 
 
+@pytest.mark.guard
 def test_recover_is_rejected_for_static_membership(capsys: pytest.CaptureFixture[str]) -> None:
     file = Path(__file__).parents[1] / "testdata" / "rolling.toml"
     assert main(["recover", "--config", str(file)]) == 2

@@ -12,7 +12,6 @@ from typing import Any
 
 import pytest
 
-from guard_tests.simulations.terminal import terminal
 from quorumshift.adapters.aws.ecr import fetch_image_tags
 from quorumshift.cli.service import Service
 from quorumshift.report.read.blue_green import describe_serving
@@ -57,37 +56,6 @@ def test_a_revision_is_reported_as_serving_only_if_the_listener_forwards_to_its_
 def test_a_revision_without_a_healthy_voter_is_not_reported_as_serving(world):
     text = describe_traffic(world, TARGET_GROUP_PAIR, healthy=set())
     assert text == "sample:11 receives all traffic, but no voter is healthy"
-
-
-def test_status_shows_image_tags_beside_the_digest_and_succeeds_if_ecr_denies_access(tmp_path):
-    def denied(**_):
-        raise make_client_error("AccessDeniedException")
-
-    with terminal("static", tmp_path) as cli:  # a guarded cluster with static membership
-        cli.run(0, "deploy --image v2 --yes")
-        ecr = cli.world.aws.operations["ecr"]
-        ecr["describe_images"] = lambda **_: {"imageDetails": [{"imageTags": ["v2", "latest"]}]}
-        assert f"tag latest, tag v2, {REPOSITORY}@sha256:" in cli.run(0, "status")
-        assert cli.json(0, "status")["serving"]["imageTags"] == ["latest", "v2"]
-        ecr["describe_images"] = denied
-        assert "Could not look up the image tags: your credentials lack" in cli.run(0, "status")
-
-
-@pytest.mark.extended
-@pytest.mark.parametrize("code", ["ImageNotFoundException", "RepositoryNotFoundException"])
-def test_status_reports_a_deleted_serving_image_with_the_next_step(tmp_path, code):
-    def not_found(**_):
-        raise make_client_error(code)
-
-    with terminal("static", tmp_path) as cli:
-        cli.run(0, "deploy --image v2 --yes")
-        assert "missingImage" not in cli.json(0, "status")
-        cli.world.aws.operations["ecr"]["describe_images"] = not_found
-        output, status = cli.run(0, "status"), cli.json(0, "status")
-    assert "MISSING: deleted or archived in ECR" in output
-    assert code not in output
-    assert status["missingImage"] == status["serving"]["image"]
-    assert status["nextCommand"] == "quorumshift deploy --image TAG"
 
 
 @pytest.mark.parametrize("reference", ["", ":v1", "@sha256:1", ":v1@sha256:1"])

@@ -21,11 +21,11 @@ from quorumshift.domain.reconciler.bootstrap import (
 from quorumshift.report.read.status import check_total_loss
 from quorumshift.report.render.status import format_status_page
 from tests.adapters.aws.api import make_client_error
+from tests.cli.simulated import on_call as scenarios
+from tests.cli.simulated.on_call import faults, shell
+from tests.cli.simulated.shell import BLUE_GREEN, GUARDED
 from tests.cli.test_status_problems import BOOTSTRAPPED, UNFORMED, Account
 from tests.crash.aws import ALARM
-from tests.docs import scenarios
-from tests.docs.scenarios import faults, shell
-from tests.docs.shell import BLUE_GREEN, GUARDED
 
 __all__ = ["faults", "shell"]
 pytestmark = pytest.mark.extended

@@ -20,6 +20,7 @@ def test_drift_reports_a_build_argument_that_the_stacks_lack():
 
 
 @pytest.mark.parametrize(("url", "differs"), [("", False), ("https://github.com/a/b", True)])
+@pytest.mark.guard
 def test_an_adopted_services_architecture_counts_as_a_difference_only_with_a_build(url, differs):
     installed, written = (
         load(ROLLING, {"service.architecture": architecture, "build.repository": url})

@@ -38,7 +38,7 @@ def get_access(configuration):
     [
         pytest.param(BLUE_GREEN, (False, ()), (True, ()), id="blue/green"),
         pytest.param(INTERNAL, (True, VPC), (True, ()), id="internal load balancer"),
-        pytest.param(ROLLING, (False, VPC), (False, ()), id="rolling"),
+        pytest.param(ROLLING, (False, VPC), (False, ()), id="rolling", marks=pytest.mark.guard),
     ],
 )
 def test_format_4_is_private_and_older_files_keep_their_access(write, text, old, new):
@@ -86,7 +86,7 @@ def test_a_files_own_format_selects_the_defaults_before_its_bases(tmp_path, own,
     assert load(tmp_path / "prod.toml").load_balancer.internal is is_internal
 
 
-@pytest.mark.parametrize("text", [INTERNAL, ROLLING])
+@pytest.mark.parametrize("text", [INTERNAL, pytest.param(ROLLING, marks=pytest.mark.guard)])
 def test_stacks_that_stored_no_clients_admit_the_vpc(write, text):
     old_file = load(write(f"format = 3\n{text}"))
     tables = json.loads(as_stored(old_file))
@@ -95,13 +95,16 @@ def test_stacks_that_stored_no_clients_admit_the_vpc(write, text):
     assert read_checked_keys(json.dumps(tables)).service.clients == VPC
 
 
+@pytest.mark.guard
 def test_stacks_that_stored_an_empty_list_admit_no_range(write):
     stored = as_stored(load(write(f"format = 4\n{ROLLING}")))
     assert from_stored(stored, "orders").service.clients == ()
     assert json.loads(stored)["format"] == 3, "the CLI of 0.10.0 reads no higher format"
 
 
-@pytest.mark.parametrize("text", [BLUE_GREEN, INTERNAL, ROLLING])
+@pytest.mark.parametrize(
+    "text", [BLUE_GREEN, INTERNAL, pytest.param(ROLLING, marks=pytest.mark.guard)]
+)
 def test_a_file_without_a_format_creates_no_open_service_until_it_follows_the_advice(write, text):
     refusal = load(write(text)).service.creation_refusal
     key, value = re.search(r"set (\S+) = (.*)\.$", refusal).groups()

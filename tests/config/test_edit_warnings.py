@@ -59,6 +59,7 @@ def test_a_guards_edit_has_a_warning_but_its_reverse_has_none(key, old, new, war
         ("github.repository", "owner/old", "owner/new", "can no longer deploy"),
     ],
 )
+@pytest.mark.guard
 def test_replacing_a_recipient_or_a_repository_has_a_warning(key, old, new, warning):
     assert warning in find_warning(ROLLING, key, old, new, GITHUB if "github" in key else {})
 

@@ -136,6 +136,7 @@ def test_server_options_built_in_python_are_validated_too(write):
         {"dialect": "consul", "without": ()},
     ],
 )
+@pytest.mark.guard
 def test_a_rolling_configuration_built_in_python_equals_the_one_loaded_from_a_file(tmp_path, raft):
     keys = {f"raft.{key}": [*one] if key == "without" else one for key, one in raft.items()}
     file = tmp_path / "quorumshift.toml"

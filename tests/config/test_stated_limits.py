@@ -23,6 +23,7 @@ def test_declared_server_is_asked_for_only_one_subnet():
         load(SAMPLES / "declared.toml", {"adopt.private_subnets": []})
 
 
+@pytest.mark.guard
 def test_doctor_does_not_attribute_a_declared_servers_minimum_to_a_setting():
     """A server without a voting quorum needs two tasks, whatever ``raft.minimum_voters`` is."""
     declared = load(SAMPLES / "declared.toml")

@@ -44,6 +44,7 @@ def test_an_invalid_policy_is_refused(policy, problem):
         load(SMALLEST, {"service.policies": [policy]})
 
 
+@pytest.mark.guard
 def test_an_adopted_service_cannot_have_policies():
     with pytest.raises(InvalidConfiguration, match="you manage the task role's permissions"):
         load(ROLLING, {"service.policies": [MANAGED_POLICY]})

@@ -41,12 +41,14 @@ def build_long_alarm_names(character):
     return [f"{number}{character * 250}" for number in range(4)]
 
 
+@pytest.mark.guard
 def test_the_lambda_environment_size_limit_counts_json_escapes():
     load(ROLLING, {"alarms.own": build_long_alarm_names("a")})  # fits, because "a" isn't escaped
     with pytest.raises(InvalidConfiguration, match=r"alarms\.own .* is too long"):
         load(ROLLING, {"alarms.own": build_long_alarm_names('"')})
 
 
+@pytest.mark.guard
 def test_a_stored_configuration_loads_even_if_it_exceeds_the_environment_size_limit():
     configuration = load(ROLLING)
     alarms = replace(configuration.alarms, own=tuple(build_long_alarm_names('"')))

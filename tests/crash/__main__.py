@@ -15,17 +15,10 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 
-from guard_tests.crash.attended import ATTENDED, EVERY_SHAPE
-from guard_tests.crash.world import (
-    DECLARED_ENGINES,
-    KINDS,
-    ROLLING,
-    ROLLING_ENGINES,
-    SHAPES_AND_ANSWERS,
-)
 from quorumshift_rehearsal import CODEDEPLOY, ECS
 from tests.crash.by_ecs import BY_ECS
 from tests.crash.campaign import (
+    ATTENDED,
     Tally,
     again,
     engine_of,
@@ -43,14 +36,14 @@ from tests.crash.campaign import (
 )
 from tests.crash.degraded import DEGRADED_ENGINES
 from tests.crash.faults import Schedule, read, tell
+from tests.guard_harness import import_guard_harness
+from tests.source_files import HAS_GUARD
 
-_ENGINE_GROUPS = {
-    ECS: BY_ECS,
-    ROLLING: ROLLING_ENGINES,
-    "declared": (*DECLARED_ENGINES, *SHAPES_AND_ANSWERS),
-    "attended": EVERY_SHAPE,
-    "degraded": DEGRADED_ENGINES,
-}
+_ENGINE_GROUPS = {ECS: BY_ECS, "degraded": DEGRADED_ENGINES}
+_GUARD_FAULT_KINDS = ()
+if HAS_GUARD:
+    _ENGINE_GROUPS |= import_guard_harness("crash.campaign").ENGINE_GROUPS
+    _GUARD_FAULT_KINDS = import_guard_harness("crash.world").KINDS
 _SEEDS_PER_BATCH = 50
 _PARTS = 40
 _SINGLE_FAULTS: dict[str, Callable[[str], Iterator[Schedule]]] = {
@@ -81,7 +74,7 @@ def main() -> int:
     arguments = parser.parse_args()
     if arguments.faults is not None:
         return _replay_schedule(
-            read(arguments.faults, KINDS), arguments.size or 3, arguments.engine
+            read(arguments.faults, _GUARD_FAULT_KINDS), arguments.size or 3, arguments.engine
         )
     engines = _ENGINE_GROUPS.get(arguments.engine, (arguments.engine,))
     if arguments.seed is not None:

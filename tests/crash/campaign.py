@@ -5,19 +5,19 @@
 
 import functools
 import gc
-import random
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
-from guard_tests.crash.attended import ATTENDED, AttendedWorld, sick_day
-from guard_tests.crash.world import ROLLING, RollingWorld, own_faults
-from quorumshift_rehearsal import CODEDEPLOY
+from quorumshift_rehearsal import CODEDEPLOY, ROLLING
 from tests.crash.degraded import DEGRADED_ENGINES, DegradedWorld
 from tests.crash.faults import APIS, EVENTS, USERS, Fault, Schedule, crowded, read, shuffled, tell
 from tests.crash.recording import Call, Recording, reads
-from tests.crash.world import SERVICE, Ran, World
+from tests.crash.world import Ran, World
+from tests.guard_harness import import_guard_harness
 
+ATTENDED = ",attended"
+"""The suffix of a rolling engine whose scenarios have a simulated operator."""
 OF_READS = ("refused", "stale", "strange", "denied", "killed")
 """The faults that have distinct effects on a read. The client reports ``throttled`` in the same way
 as ``refused``, and repeating a read changes nothing."""
@@ -84,11 +84,9 @@ class Plain:
 
 def world_of(engine: str) -> type[World]:
     """Return the simulation class for this engine."""
-    if engine.endswith(ATTENDED):
-        return AttendedWorld
-    if engine in DEGRADED_ENGINES:
-        return DegradedWorld
-    return RollingWorld if engine.startswith(ROLLING) else World
+    if engine.startswith(ROLLING):
+        return import_guard_harness("crash.campaign").world_of(engine)
+    return DegradedWorld if engine in DEGRADED_ENGINES else World
 
 
 @functools.cache
@@ -208,22 +206,9 @@ def seeded(seed: int, engine: str = CODEDEPLOY) -> Schedule:
     their faults in the handover, where evenly spread faults would rarely coincide. One of thirteen
     concentrates them in connection draining.
     """
-    if engine.endswith(ATTENDED):
-        usual = seeded(seed, engine.removesuffix(ATTENDED))
-        return sick_day(seed, usual, size_of(seed, engine), engine)
-    baseline = plain(engine=engine)
     if engine.startswith(ROLLING):
-        first, last = _find_handover_span(size_of(seed), engine)
-        # Most of that time is the bake, in which nothing moves.
-        spans = ((first, first + 45), (first + SERVICE.node_bake_seconds, last), (first, last))
-        span = random.Random(seed).choice(spans)
-        own = own_faults(seed, *span, may_end_holds=",hold" not in engine)
-        others = (
-            crowded(seed, *span)
-            if seed % 2
-            else shuffled(seed, len(baseline.calls), baseline.lasted)
-        )
-        return (*own, *others[len(own) // 2 :])
+        return import_guard_harness("crash.campaign").seeded(seed, engine)
+    baseline = plain(engine=engine)
     events = (Fault(EVENTS, 0),) if seed % 5 < 2 else ()
     if seed % 13 == 0:
         return (DRAINING, *events, *crowded(seed, DRAINING.seconds - 60, DRAINING.seconds + 20))
@@ -240,8 +225,6 @@ def _find_handover_span(size: int, engine: str) -> tuple[float, float]:
     steps = [
         call.at for call in recording.calls if call.api == "raft" and not reads(call.operation)
     ]
-    if engine.startswith(ROLLING):  # a static membership changes only locks
-        steps = [call.at for call in recording.calls if call.operation == "update_task_protection"]
     return steps[0] - recording.began, steps[-1] - recording.began
 
 

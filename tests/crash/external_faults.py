@@ -2,7 +2,9 @@
 
 import types
 from contextlib import suppress
-from typing import TYPE_CHECKING
+from datetime import UTC, datetime
+from email.utils import format_datetime
+from typing import TYPE_CHECKING, Any
 
 from quorumshift import registry
 from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers
@@ -196,3 +198,15 @@ class Deeds:
             node.full = True
             self.full_since = self._hub.now
             self._hub.after(fault.seconds, lambda: setattr(node, "full", False))
+
+
+def retirement(resources: list[str], date: float, **detail: Any) -> dict[str, Any]:
+    """Build an AWS Health retirement event, with the relevant fields of the guide's sample."""
+    start = format_datetime(datetime.fromtimestamp(date, UTC), usegmt=True)
+    usual = {"eventTypeCode": "AWS_ECS_TASK_PATCHING_RETIREMENT", "eventRegion": "us-east-1"}
+    return {
+        "source": "aws.health",
+        "detail-type": "AWS Health Event",
+        "resources": resources,
+        "detail": {**usual, "startTime": start, **detail},
+    }

@@ -9,10 +9,10 @@ from dataclasses import replace
 
 import pytest
 
-from guard_tests.crash.world import retirement
 from quorumshift.config import OwnCheck
 from quorumshift_rehearsal import CODEDEPLOY, ECS
 from tests.crash.aws import ALARM, when
+from tests.crash.external_faults import retirement
 from tests.crash.machines import DEPLOY
 from tests.crash.scripted import ACCESS_DENIED, Scripted
 from tests.crash.world import BEGAN

@@ -16,6 +16,7 @@ from typing import Any
 
 from infra.permissions import callers
 from infra.permissions.actions import WITHOUT_RESOURCE
+from quorumshift import registry
 from quorumshift.cli.commands.manual import list_pages, resolve_link
 from quorumshift.cli.errors import exit_code_for
 from quorumshift.cli.main import build_parser
@@ -29,7 +30,6 @@ from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.releases import FORMAT
 from quorumshift.files import MAX_FILE_BYTES, MAX_NESTING_LEVELS
 from quorumshift.function_specs import FunctionSpec, strip_grant_suffix
-from quorumshift_guard.engine.config import _UNUSED
 from tests.docs.blocks import ROOT
 from tests.docs.workflow import render_readme
 from tests.sample import EVERY_SPEC, FUNCTIONS_OF
@@ -241,7 +241,8 @@ def _describe_engine_specific_keys() -> str:
     engines = dict(load_extensions("deployment"))
     guard_keys = engines.pop("rolling").exclusive
     blue_green_keys = {key for engine in engines.values() for key in engine.exclusive}
-    blue_green_keys |= {"checks.holds", "checks.when", *" ".join(_UNUSED.values()).split()}
+    unused = registry.guard_module("engine.config")._UNUSED
+    blue_green_keys |= {"checks.holds", "checks.when", *" ".join(unused.values()).split()}
     return (
         'To configure a guard, set `deployment.engine = "rolling"`. The other two engines are '
         "blue/green. The keys listed below apply to only one of these deployment types. If you "

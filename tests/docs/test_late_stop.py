@@ -11,8 +11,7 @@ import re
 
 import pytest
 
-from tests.crash.service import LOST
-from tests.docs.scenarios import (
+from tests.cli.simulated.on_call import (
     RECONCILE_SECONDS,
     V3,
     assert_settles_on,
@@ -24,6 +23,7 @@ from tests.docs.scenarios import (
     voter_images,
     voter_tasks,
 )
+from tests.crash.service import LOST
 from tests.sample import DIGEST as V1
 
 __all__ = ["faults", "shell"]

@@ -7,11 +7,11 @@ import pytest
 
 import tasks.wiring
 from quorumshift.adapters.aws.load_balancer import ListenerRule, group_name
+from tests.cli.simulated.on_call import deploy, faults, pager_alerts, shell
+from tests.cli.simulated.shell import BLUE_GREEN
 from tests.crash.aws import TEST_LISTENER
 from tests.crash.by_ecs import RULE
 from tests.crash.scripted import ACCESS_DENIED
-from tests.docs.scenarios import deploy, faults, pager_alerts, shell
-from tests.docs.shell import BLUE_GREEN
 from tests.sample import SETTINGS
 
 __all__ = ["faults", "shell"]

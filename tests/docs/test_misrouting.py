@@ -15,10 +15,7 @@ import re
 import pytest
 
 import tasks.wiring
-from tests.crash.aws import TEST_LISTENER
-from tests.crash.scripted import ACCESS_DENIED
-from tests.crash.shared_listener import SharedListener
-from tests.docs.scenarios import (
+from tests.cli.simulated.on_call import (
     RECONCILE_SECONDS,
     V2,
     V3,
@@ -34,7 +31,10 @@ from tests.docs.scenarios import (
     voter_images,
     voter_tasks,
 )
-from tests.docs.shell import BLUE_GREEN
+from tests.cli.simulated.shell import BLUE_GREEN
+from tests.crash.aws import TEST_LISTENER
+from tests.crash.scripted import ACCESS_DENIED
+from tests.crash.shared_listener import SharedListener
 from tests.sample import DIGEST as V1
 
 __all__ = ["faults", "shell"]

@@ -9,8 +9,7 @@ expects exit code 4 (refused). ``V1`` is the image that the cluster starts with.
 
 import pytest
 
-from tests.crash.service import LOST
-from tests.docs.scenarios import (
+from tests.cli.simulated.on_call import (
     RECONCILE_SECONDS,
     all_tasks,
     assert_settles_on,
@@ -22,7 +21,8 @@ from tests.docs.scenarios import (
     shell,
     suspend_invariants,
 )
-from tests.docs.shell import BLUE_GREEN
+from tests.cli.simulated.shell import BLUE_GREEN
+from tests.crash.service import LOST
 from tests.sample import DIGEST as V1
 
 __all__ = ["faults", "shell"]

@@ -20,7 +20,8 @@ from guard_tests.servers.declared.fake_node import serve_fake_node
 from guard_tests.simulations.accounts import RollingAccount
 from guard_tests.simulations.daily_snapshots import open_terminal_with_snapshots
 from guard_tests.simulations.override_scenarios import hang_services
-from guard_tests.simulations.terminal import Terminal
+from guard_tests.simulations.playground import playground, use_playground_names
+from guard_tests.simulations.terminal import GuardTerminal
 from quorumshift.cli.commands.manual import split_sections
 from quorumshift.cli.main import main
 from quorumshift.config import load
@@ -28,7 +29,7 @@ from quorumshift.domain.messages import guard
 from tests.adapters.aws.api import make_client_error
 from tests.cli.running import run_in_account
 from tests.docs.blocks import ROOT, is_excerpt, iter_code_blocks, parse_console_block
-from tests.docs.playground import CLUSTER, GUARD, playground, use_playground_names
+from tests.docs.playground_names import CLUSTER, GUARD
 from tests.docs.sample_output import BLOCKS
 
 pytestmark = pytest.mark.extended
@@ -110,7 +111,7 @@ def run_against_declared_server(lines, folder):
 
 
 RUNBOOK, CRASHES = "docs/guard/runbook.md", "bad:voter@0+120"
-DEPLOYS, ENDS = Terminal.somebody_deploys, Terminal.until_ended
+DEPLOYS, ENDS = GuardTerminal.somebody_deploys, GuardTerminal.until_ended
 BAKING = make_guarded_runner(deploying_for=120)
 SITUATIONS = {
     ("README.md", "Guard a running cluster", "init"): run_without_guard,

@@ -24,13 +24,7 @@ import pytest
 
 from guard_tests.crash.ecs import SERVICES
 from quorumshift.cli.main import main
-from tests.crash.aws import ALARM
-from tests.crash.functions import Clock
-from tests.crash.machines import ARNS, HANDOVER
-from tests.crash.service import LOST
-from tests.docs.blocks import ROOT
-from tests.docs.recipes import RECIPES, extract_recipes, find_recipes
-from tests.docs.scenarios import (
+from tests.cli.simulated.on_call import (
     RECONCILE_SECONDS,
     V2,
     V3,
@@ -49,7 +43,7 @@ from tests.docs.scenarios import (
     voter_images,
     voter_tasks,
 )
-from tests.docs.shell import (
+from tests.cli.simulated.shell import (
     BLUE_GREEN,
     GUARDED,
     PER_NODE,
@@ -57,6 +51,12 @@ from tests.docs.shell import (
     SHARED,
     TASKS,
 )
+from tests.crash.aws import ALARM
+from tests.crash.functions import Clock
+from tests.crash.machines import ARNS, HANDOVER
+from tests.crash.service import LOST
+from tests.docs.blocks import ROOT
+from tests.docs.recipes import RECIPES, extract_recipes, find_recipes
 from tests.sample import DEFINITION, REPOSITORY, SETTINGS
 from tests.sample import DIGEST as V1
 from tests.usecases.memory_recovery import MemoryRestart

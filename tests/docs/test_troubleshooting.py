@@ -12,7 +12,6 @@ from pathlib import Path
 
 import pytest
 
-from guard_tests.simulations.terminal import ADDRESS
 from quorumshift.domain import errors
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment import poll
@@ -25,6 +24,7 @@ from quorumshift.report.render.github import format_job_summary
 from quorumshift.report.render.record import format_record
 from quorumshift.report.web.page import PageModel, remove_report_advice, render_html
 from quorumshift_guard.decisions import verdict
+from tests.cli.simulated.terminal import ADDRESS
 from tests.docs.blocks import ROOT
 from tests.docs.failures import (
     FAILURES,

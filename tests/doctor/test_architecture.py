@@ -5,8 +5,6 @@ from unittest import mock
 
 import pytest
 
-from guard_tests.simulations.accounts import RollingAccount
-from quorumshift.config import load
 from quorumshift.doctor.checks import WARNING, CheckState, QueryResult
 from quorumshift.doctor.images import read_project
 from quorumshift.domain.ecs.task_definitions import parse_definition
@@ -70,12 +68,3 @@ def test_ec2_tasks_without_a_platform_get_a_warning():
     # No Fargate capacity provider means that the tasks run on EC2.
     on_ec2 = override_service(capacity=(), sets=(replace(TASK_SET, capacity=()),))
     assert "has no runtimePlatform" in run_architecture_check("", "x86_64", X86, **on_ec2).seen
-
-
-@pytest.mark.extended
-@pytest.mark.parametrize("architecture", ["ARM64", "X86_64"])
-def test_init_copies_the_architecture_of_an_adopted_service(tmp_path, architecture):
-    account, file = RollingAccount("ledger"), tmp_path / "quorumshift.toml"
-    account.definitions["ledger"]["runtimePlatform"] = {"cpuArchitecture": architecture}
-    assert account.init(file, "main/ledger") == (0, "")  # exit code and stderr
-    assert load(file).service.architecture == architecture.lower()

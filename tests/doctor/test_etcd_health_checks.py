@@ -80,16 +80,19 @@ def test_only_livez_passes_on_the_launchers_port(path):
     assert check_path("/livez").state is CheckState.OK
 
 
+@pytest.mark.guard
 def test_a_container_that_is_not_essential_may_have_any_check():
     facts = override_container(health_command="CMD etcdctl endpoint health", optional=True)
     assert diagnose_voters(GUARD, facts).state is CheckState.OK
 
 
+@pytest.mark.guard
 def test_unreadable_target_groups_are_reported_as_skipped():
     group = diagnose_voters(GUARD, {"own_target_checks": QueryResult(unknown="access denied")})
     assert "access denied" in [one.seen for one in group.checks if one.state is CheckState.SKIP]
 
 
+@pytest.mark.guard
 def test_a_guarded_services_target_groups_are_read_with_their_containers_port():
     balancers = [{"targetGroupArn": name, "containerPort": 2379} for name in ("http", "tcp")]
     service = parse_service({"loadBalancers": balancers})

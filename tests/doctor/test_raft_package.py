@@ -12,7 +12,7 @@ from quorumshift.doctor.package_copies import get_shipped
 from quorumshift.doctor.raft_package import read_package_copies
 from quorumshift.domain.cluster.server_state import Package, ServerState
 from quorumshift.report.read import nodes as node_rows
-from tests.docs.shell import open_shell
+from tests.cli.simulated.shell import open_shell
 from tests.doctor.accounts import EXPECTED, build_expected, fit
 
 CURRENT, OLD = Package("go", get_shipped("go").version), Package("go", "0.12.9")

@@ -14,8 +14,6 @@ from quorumshift.doctor.report import as_json, as_text
 from quorumshift.domain.releases import VERSION, StackRelease
 from quorumshift.install.changes import Action, ResourceChange, format_stack_changes
 from quorumshift.install.stacks import Stacks
-from tests.cli.running import run_in_account
-from tests.cli.unguarded_account import UnguardedAccount
 from tests.doctor.accounts import EXPECTED, build_expected, fit
 
 BASE = EXPECTED.configuration
@@ -124,18 +122,6 @@ def test_a_new_port_fails_only_if_the_stack_will_not_open_it(group):
     after = replace(before, raft=replace(before.raft, port=4444))
     failed = find_failed_checks(replace(ACTIVE_GUARD, configuration=after, installed=before))
     assert ("functions → tasks" in failed) is bool(group)
-
-
-@pytest.mark.extended
-def test_doctor_summarizes_routine_skips(tmp_path):
-    account, file = UnguardedAccount(), tmp_path / "quorumshift.toml"
-    account.draft(file)
-    brief = run_in_account(account, file, "doctor")[1]
-    assert brief.count("not installed yet") == 1
-    assert "not allowed" in brief
-    assert "schedule.enabled" not in brief  # the reason why the schedule check doesn't apply
-    for option in ("--all", "--output=json"):
-        assert "schedule.enabled" in run_in_account(account, file, "doctor", option)[1]
 
 
 @pytest.mark.parametrize("warns", [False, True])

@@ -64,6 +64,7 @@ def test_doctor_expects_hooks_and_a_load_balancer_for_the_new_engine(configurati
     assert (expected.engine.subjects, len(expected.hooks)) == ((traffic,), 5)
 
 
+@pytest.mark.guard
 def test_blue_green_starter_is_unavailable_with_the_rolling_engine():
     rolling = Wiring(Settings.unprovisioned(load(ROLLING)), Mock())
     with pytest.raises(InvalidConfiguration, match="to be a blue/green engine"):

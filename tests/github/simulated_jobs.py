@@ -16,11 +16,11 @@ from unittest import mock
 
 from botocore.exceptions import ClientError
 
-from guard_tests.crash.scheduler import CRASHES
-from guard_tests.simulations.terminal import record_histories, terminal
 from quorumshift.cli.action import aws_cli
 from quorumshift.cli.action import main as action
+from tests.cli.simulated.terminal import record_histories
 from tests.crash.machines import ARNS, DEPLOY
+from tests.guard_harness import import_guard_harness
 from tests.sample import DIGEST
 from tests.service_lifecycle.simulation import SimulatedService
 
@@ -75,7 +75,9 @@ class Pipeline:
         tag = tag or f"v{number}"
         self._tags[tag] = self.world.aws.source.tags[tag] = f"sha256:{number:064}"
         if crashes and self.cli:
-            self.world.service.bad[self._tags[tag]] = CRASHES
+            self.world.service.bad[self._tags[tag]] = import_guard_harness(
+                "crash.scheduler"
+            ).CRASHES
         elif crashes:
             self.world.crashing.add(tag)
         return tag
@@ -171,6 +173,7 @@ def open_pipeline(mode, folder):
     with contextlib.ExitStack() as stack:
         stack.enter_context(contextlib.chdir(folder))
         if mode == GUARD:
+            terminal = import_guard_harness("simulations.terminal").terminal
             cli = stack.enter_context(terminal("static,unbaked", folder))
             pipeline = Pipeline(cli.world, folder, cli)
             pipeline.sleep(700)  # the guard records the good version

@@ -39,7 +39,7 @@ def copy(tmp_path):
 def test_the_zip_has_every_module_that_a_configuration_needs(copy):
     files = [*ROOT.glob("examples/**/quorumshift.toml"), *ROOT.glob("tests/releases/0.12.0/*.toml")]
     for server in starter.list_servers():
-        for engine in registry.ENGINES if server in ("http", "etcd") else ("",):
+        for engine in registry.list_engines() if server in ("http", "etcd") else ("",):
             if (server, engine) != ("http", "rolling"):
                 files.append(copy / f"{server}-{engine}.toml")
                 files[-1].write_bytes(starter.build_files(server, "ab", engine)["quorumshift.toml"])

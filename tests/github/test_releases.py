@@ -248,6 +248,7 @@ def test_a_rollback_job_ends_on_the_good_release_if_its_execution_was_aborted(pi
 
 
 @pytest.mark.slow
+@pytest.mark.guard
 def test_a_rollback_job_undoes_a_held_release(tmp_path):
     with open_pipeline(GUARD, tmp_path) as pipeline:
         release(pipeline, 1)

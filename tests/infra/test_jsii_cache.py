@@ -11,6 +11,7 @@ from tests.synthesized import ROLLING, ROOT
 
 @pytest.mark.extended
 @pytest.mark.parametrize(("mode", "is_cached"), [(0o700, True), (0o775, False)])
+@pytest.mark.guard
 def test_only_a_private_cache_is_used(mode, is_cached, tmp_path):
     cache = tmp_path / ".cache"
     cache.mkdir()

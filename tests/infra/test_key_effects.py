@@ -58,6 +58,7 @@ def test_every_key_declares_its_effect():
 
 
 @pytest.mark.extended
+@pytest.mark.guard
 def test_every_key_has_a_sample_edit():
     assert [key for key in EFFECTS if not any(find_edit(key, engine) for engine in ENGINES)] == []
 
@@ -65,6 +66,7 @@ def test_every_key_has_a_sample_edit():
 @pytest.mark.slow
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("table", [table for table, _ in list_tables()])
+@pytest.mark.guard
 def test_editing_a_key_changes_only_what_its_effect_allows(table):
     keys = [key for key in EFFECTS if key.rpartition(".")[0] == table]
     cases = [(key, engine) for engine in ENGINES for key in keys if find_edit(key, engine)]

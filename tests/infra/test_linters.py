@@ -44,6 +44,7 @@ OPTIONAL_FEATURES = {
 ADOPTED_NETWORK = {f"adopt.{name}": value for name, value in {**VPC, **PUBLIC}.items()}
 
 
+@pytest.mark.guard
 def test_cdk_nag_finds_nothing(tmp_path: Path) -> None:
     """``awake`` lists the findings in one extra, deliberately faulty stack. A guard for existing
     services has one stack, and every other configuration has three."""
@@ -74,6 +75,7 @@ def test_cdk_nag_finds_nothing(tmp_path: Path) -> None:
     assert len(answer["looked at"]) == 3 * len(described) - 2 * len(guards) + 1
 
 
+@pytest.mark.guard
 def test_cfn_lint_finds_nothing(snaketron_assembly: Path, adopting_assembly: Path) -> None:
     """A template takes up to 30 seconds, so this skips the sample service, which SnakeTron
     covers."""

@@ -30,6 +30,7 @@ SERVICES = [
 
 
 @pytest.mark.extended
+@pytest.mark.guard
 def test_cdk_preflight_finds_only_the_planted_fault(tmp_path):
     services = json.dumps([(str(file), overrides) for file, overrides in SERVICES])
     done = subprocess.run(

@@ -52,6 +52,7 @@ def lock_tasks(stage):
     return tasks
 
 
+@pytest.mark.guard
 def test_deleting_a_service_requires_its_name_even_if_the_configuration_is_edited(
     miniature, delete
 ):

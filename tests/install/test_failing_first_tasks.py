@@ -18,17 +18,14 @@ from awsstage.elb.balancer import groups
 from awsstage.testing.service import PORT, engine, until
 from quorumshift.cli.commands.install import blue_green, task_watcher
 from quorumshift.domain.errors import ObservationFailed, Transient
-from quorumshift.install.changes import StackEnding
 from quorumshift.install.first_tasks import (
     FailedTask,
     FirstTasks,
     _passes_container_check,
     read_first_tasks,
 )
-from quorumshift.install.stacks import Existing
-from quorumshift_guard.cli import install as guard
 from tests.adapters.aws.api import make_client_error
-from tests.install.miniature import READY, UNLOCKED, answer_prompt, build_resource, miniature
+from tests.install.miniature import READY, answer_prompt, build_resource, miniature
 
 __all__ = ["engine", "miniature"]
 
@@ -100,30 +97,6 @@ def test_tasks_that_cannot_be_read_are_not_taken_for_a_missing_service():
     ecs.describe_services.side_effect = make_client_error("AccessDeniedException")
     with pytest.raises(ObservationFailed):
         read_first_tasks(lambda _: ecs, Mock(), Mock())
-
-
-@pytest.mark.parametrize(
-    ("statuses", "is_unfinished"),
-    [
-        ({"service": "CREATE_IN_PROGRESS"}, True),
-        ({"service": "ROLLBACK_COMPLETE"}, True),
-        ({"service": "CREATE_COMPLETE"}, False),
-        ({"service": "DELETE_IN_PROGRESS"}, False),
-        ({}, False),
-        ({"deployment": "CREATE_COMPLETE"}, False),
-    ],
-)
-def test_a_rolling_service_is_unfinished_only_if_its_stack_was_never_created(
-    monkeypatch, statuses, is_unfinished
-):
-    stacks = {
-        f"orders-{part}": Existing("id", part, status, "", "", protected=False)
-        for part, status in statuses.items()
-    }
-    monkeypatch.setattr(guard, "Installer", lambda *_: Mock(stacks=Mock(describe=stacks.get)))
-    service = Mock(names=Mock(root="orders", stack="orders-deployment"))
-    service.configuration.adopt.service = False
-    assert guard.has_unfinished_service(service) is is_unfinished
 
 
 def test_install_explains_a_crash_and_continues_with_a_corrected_image(miniature, monkeypatch):
@@ -250,15 +223,3 @@ def test_tasks_that_fail_after_their_stack_is_complete_are_reported(miniature, m
     advice = json.loads(miniature.stdout)["message"].split("`")[1]
     miniature.run(f"{advice.removeprefix('quorumshift')} --yes")
     assert not miniature.count_events()
-
-
-@pytest.mark.parametrize("keep_failing", [True, False])
-def test_a_new_guard_does_not_wait_to_lock_tasks_that_keep_failing(monkeypatch, keep_failing):
-    wait = Mock(return_value=UNLOCKED)
-    monkeypatch.setattr(guard, "wait_for_cluster", wait)
-    monkeypatch.setattr(guard, "report_or_deploy_settings", lambda _: (0, ""))
-    installer = Mock(options=Mock(dry_run=False), has_failing_new_service=lambda: keep_failing)
-    installer.service.configuration.raft.secure = False
-    assert guard._finish_guarded(installer, StackEnding.DONE, ()) == 1
-    is_settled = wait.call_args.args[1]
-    assert is_settled(UNLOCKED) is keep_failing

@@ -9,6 +9,7 @@ import pytest
 import tomli_w
 
 from awsstage.testing.service import engine, until
+from quorumshift import registry
 from quorumshift.config import load
 from quorumshift.config.reading import as_stored
 from quorumshift.install.assembly import BUCKET
@@ -17,7 +18,6 @@ from quorumshift.names import (
     GUARD_CONFIG_KEY,
     GUARD_DESCRIPTION_SUFFIX,
 )
-from quorumshift_guard.cli import install as guard
 from tests.install.miniature import build_ssm_parameter, miniature
 from tests.synthesized import NON_ASCII, SMALLEST, synthesized
 
@@ -87,6 +87,7 @@ def unreachable_guard(miniature, monkeypatch):
     miniature.resources = {"deployment": {"State": build_ssm_parameter("a") | {"Metadata": stored}}}
     suffix = "tests.install.miniature.BLUE_GREEN_DESCRIPTION_SUFFIX"
     monkeypatch.setattr(suffix, GUARD_DESCRIPTION_SUFFIX)
+    guard = registry.guard_module("cli.install")
     monkeypatch.setattr(guard, "_find_refusal", lambda *_, **__: "")
     monkeypatch.setattr(guard.reachability, "list_reachable_tasks", lambda _: {"task"})
     monkeypatch.setattr(guard.reachability, "wait_until_reachable", lambda *_: "no node responds")
@@ -97,6 +98,7 @@ def unreachable_guard(miniature, monkeypatch):
     ("text", "exit_code", "result"),
     [(CONFIGURED, ROLLED_BACK, CONFIGURED), (FROM_OWN_APP, FAILED, "edited")],
 )
+@pytest.mark.guard
 def test_a_guards_update_is_rolled_back_only_to_the_exact_template(
     unreachable_guard, text, exit_code, result
 ):

@@ -12,7 +12,6 @@ import pytest
 
 from awsstage.core.world import ACCOUNT, REGION
 from awsstage.testing.service import engine, until
-from quorumshift.adapters.aws.client import Client
 from quorumshift.cli.commands.install import installer, waiting
 from quorumshift.config import load
 from quorumshift.config.tags import build_stack_tags
@@ -21,9 +20,6 @@ from quorumshift.domain.reconciler.gaps import RESTORE_UNFINISHED, ProtectionGap
 from quorumshift.domain.reconciler.routing import MISROUTED, TEST_MISROUTED
 from quorumshift.domain.releases import VERSION
 from quorumshift.install import versions
-from quorumshift.install.assembly import Stack
-from tests.cli.running import run_in_account
-from tests.install.account import GuardedAccount, prepare_guard_update
 from tests.install.miniature import (
     FAILING_CODE,
     READY,
@@ -227,23 +223,6 @@ def test_a_colleagues_packages_survive_a_declined_and_a_successful_update(miniat
     assert list_packages() == {"code.zip", "live.zip", "planned.zip"}
 
 
-@pytest.mark.extended
-def test_a_declined_update_of_a_guard_deletes_no_package(monkeypatch, tmp_path):
-    account, file = GuardedAccount(), tmp_path / "quorumshift.toml"
-    account.draft(file)
-    account.guard(file)
-    account.packages = {"colleague.zip"}
-    prepare_guard_update(account, file, monkeypatch)
-    monkeypatch.setattr("quorumshift.cli.commands.install.has_terminal", lambda: True)
-    answer_prompt(monkeypatch, lambda: False)
-
-    exit_code, stdout, _ = run_in_account(account, file, "install")
-
-    assert exit_code == 4
-    assert "Nothing was changed" in stdout
-    assert account.packages == {"colleague.zip"}
-
-
 def test_a_downgrade_is_refused_unless_it_is_requested(miniature, monkeypatch):
     def set_version(version):
         miniature.outputs["network"]["NetworkVersion"] = {"Value": version}
@@ -266,23 +245,6 @@ def test_a_downgrade_is_refused_unless_it_is_requested(miniature, monkeypatch):
     assert "add --allow-downgrade" in miniature.refuse(INSTALL)
     assert "quorumshift 10.0.0 in the stacks" in miniature.run(f"{INSTALL} --allow-downgrade")
     assert describe_stack(miniature, "network")["Outputs"][0]["OutputValue"] == VERSION
-
-
-@pytest.mark.extended
-def test_a_guard_is_not_downgraded(monkeypatch, tmp_path):
-    account, file = GuardedAccount(), tmp_path / "quorumshift.toml"
-    account.draft(file)
-    account.guard(file)
-    monkeypatch.setattr(versions, "VERSION", "0.2.0")
-    monkeypatch.setattr(
-        "quorumshift.adapters.aws.account.Account.client",
-        lambda _, service, *more: Client(lambda: account.api(service)),
-    )
-    stack = Stack(load(file).names.stack, {}, "", {}, {}, protected=False)
-    monkeypatch.setattr(installer.Installer, "synthesize", lambda *_, **__: (0, [stack]))
-    exit_code, output, _ = run_in_account(account, file, "install", "--yes")
-    assert exit_code == 4
-    assert f"The stacks run quorumshift {VERSION}" in output
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,6 @@ import pytest
 
 from quorumshift.install.service_stacks import InstalledStack
 from quorumshift.install.stack_tags import list_outside_changes, merge_tags, read_configured_tags
-from tests.install.guard_stack import synthesize_guard_stack
 
 OLD = {"service": "orders", "team": "shop"}
 
@@ -45,10 +44,3 @@ def test_outside_changes_include_added_edited_and_removed_tags():
 
 def test_a_stack_that_stores_no_configuration_has_no_tags_to_remove():
     assert read_configured_tags(InstalledStack(None, {"Resources": {}}), "orders") == {}
-
-
-@pytest.mark.extended
-def test_a_guard_stack_stores_its_configured_tags():
-    stack = synthesize_guard_stack({})
-    tags = read_configured_tags(InstalledStack(None, stack.template), stack.tags["service"])
-    assert tags == stack.tags

@@ -37,6 +37,7 @@ def test_init_writes_a_dockerfile_the_launcher_and_a_matching_configuration(fold
     assert written.service.health_path == HEALTH_PATH
 
 
+@pytest.mark.guard
 def test_the_rolling_cluster_has_no_load_balancer_and_sends_clients_to_the_launcher(folder):
     """``usual`` is the blue/green starter. The rolling one locks tasks for ECS's maximum of 48
     hours."""

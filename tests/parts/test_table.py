@@ -29,26 +29,31 @@ def cases():
         return collect()
 
 
+@pytest.mark.guard
 def test_every_test_is_in_exactly_one_job_and_no_part_is_empty(cases):
     jobs = jobs_of(cases)
     assert sorted(case.id for job in jobs for case in job.cases) == sorted({c.id for c in cases})
     assert {job.part for job in jobs} == set(PARTS)
 
 
+@pytest.mark.guard
 def test_every_test_file_is_collected(cases):
     files = {name for name in list_source_files() if re.search(r"(^|/)test_\w+\.py$", name)}
     assert files - {case.file for case in cases} == set()
 
 
+@pytest.mark.guard
 def test_every_row_in_the_parts_table_matches_a_test(cases):
     assert {row_of(case) for case in cases} == {*UNIT, *OTHERS}
 
 
+@pytest.mark.guard
 def test_every_required_integration_is_tested_outside_the_slow_suite(cases):
     marks = {mark for case in cases if case.suite != SLOW for mark in case.marks}
     assert {f"seam:{name}" for name in SEAMS - ONLY_NIGHTLY} - marks == set()
 
 
+@pytest.mark.guard
 def test_ci_runs_the_schedules_that_found_bugs_and_both_deployment_modes(cases):
     in_ci = [case for case in cases if case.suite != SLOW]
     bad_days = [
@@ -72,6 +77,7 @@ def test_the_quick_suite_has_one_end_to_end_deployment(cases):
     assert [row_of(case).part for case in heavy] == ["blue-green"]
 
 
+@pytest.mark.guard
 def test_extended_suite_needs_only_six_servers_two_compilers_and_four_tools(cases):
     needed = {name for case in cases if case.suite == EXTENDED for name in PARTS[row_of(case).part]}
     servers = {"etcd-3.7", "zookeeper", "nats", "consul", "nomad", "vault"}

@@ -24,6 +24,7 @@ def test_data_survives_the_replacement_of_every_task(tmp_path):
     assert result.returncode == 0, result.stderr
 
 
+@pytest.mark.guard
 def test_a_server_that_needs_namespaces_is_rejected_before_it_starts(monkeypatch, capsys):
     monkeypatch.setattr("quorumshift_rehearsal.options.can_mount", lambda: False)
     assert main(["rehearse", "--service", "nats", "--shape", "service-per-node"]) == 2

@@ -26,7 +26,6 @@ from unittest import mock
 import yaml
 
 import quorumshift.config
-from guard_tests.crash.world import KINDS, RollingWorld
 from quorumshift import starter
 from quorumshift.cli.documents import DOCUMENTS
 from quorumshift.cli.errors import ExitCode
@@ -42,6 +41,7 @@ from tests.crash.faults import read
 from tests.crash.scripted import IMAGE
 from tests.crash.tables import Tables
 from tests.crash.world import World
+from tests.guard_harness import import_guard_harness
 from tests.workflows.overlapping_releases import OverlappingReleases
 from workflows.rendered import VARIANTS
 
@@ -184,9 +184,10 @@ def capture_execution_data() -> dict[str, Any]:
 
 def capture_table_writes() -> list[tuple[str, Any]]:
     """Return the ID and value of each DynamoDB item that a simulated guard or pipeline writes."""
+    guard = import_guard_harness("crash.world")
     with mock.patch.object(Tables, "_put", autospec=True, side_effect=Tables._put) as put:
         for faults, engine in GUARDED_RUNS.items():
-            RollingWorld(read(faults, KINDS), engine=engine).run()
+            guard.RollingWorld(read(faults, guard.KINDS), engine=engine).run()
         pipeline = OverlappingReleases(read(""), strict=True)
         pipeline.add_migration()
         pipeline.start("release", {"image": IMAGE}, at_second=0)

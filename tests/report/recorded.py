@@ -98,7 +98,7 @@ def replay_recording(name: str, until: str = "", *, times: int = 1, **described:
     return replay_events({**recorded["described"], **described}, events)
 
 
-def assert_matches_golden_file(name: str, page: str) -> None:
+def assert_matches_golden_file(name: str | Path, page: str) -> None:
     """Compare ``page`` with the file ``name``. Set ``QUORUMSHIFT_REGENERATE=1`` to update it."""
     if os.environ.get("QUORUMSHIFT_REGENERATE"):
         (RECORDED / name).write_text(page)

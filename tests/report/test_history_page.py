@@ -4,14 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from guard_tests.simulations.daily_snapshots import open_terminal_with_snapshots
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.snapshots.occasions import CompletedRestore
 from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.report.model.execution import Revision
 from quorumshift.report.render.history import describe_previous_rollback
 from quorumshift.report.render.history import format_history_page as history
-from tests.adapters.aws.api import make_client_error
 from tests.report.sample_status import RECORD
 
 REVISION = Revision("", "arn:aws:ecs:r:1:task-definition/app:4", "app@sha256:2", registered=True)
@@ -67,18 +65,3 @@ def test_restores_are_listed_among_the_deployments_in_order():
         "2026-11-23 06:48:40  Rolled back        image v2  1:15  ada         one",
     ]
     assert "Snapshot restored" in history([], restores=[restore])
-
-
-@pytest.mark.extended
-def test_history_lists_the_deployments_even_if_the_restores_cannot_be_read(tmp_path):
-    def deny(**_):
-        raise make_client_error("AccessDeniedException")
-
-    with open_terminal_with_snapshots(tmp_path) as (cli, _):
-        cli.run(0, "deploy --image v2 --yes --description menu")
-        assert "Could not" not in cli.run(0, "history")
-        cli.world.aws.operations["dynamodb"]["get_item"] = deny
-        output = cli.run(0, "history")
-        assert "Could not list the restores: " in output
-        assert "Deployed" in output
-        assert output.endswith(" menu")

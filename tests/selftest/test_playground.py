@@ -225,6 +225,7 @@ SCENARIOS = {play.__name__: play for play in (it_holds, *FAILURES)}
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("scenario", [play.__name__ for play in FAILURES])
+@pytest.mark.guard
 def test_a_failed_or_killed_selftest_leaves_no_resources_after_cleanup(scenario, tmp_path):
     """The subprocess calls ``_run_scenario``. tests/wheels/test_selftest.py runs the passing
     scenario, ``it_holds``, with the installed package."""

@@ -17,7 +17,7 @@ from tests.servers.restore_script import build_restore_script
 
 SERVERS_WITH_SNAPSHOTS = [
     name
-    for name in registry.SERVERS
+    for name in registry.list_servers()
     if "raft.snapshot_days" in registry.server_kind(name).own_keys.exclusive
 ]
 

@@ -10,8 +10,8 @@ import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from guard_tests.crash.world import retirement
 from tests.crash.aws import ALARM
+from tests.crash.external_faults import retirement
 from tests.crash.source import SOURCE
 from tests.sample import SETTINGS
 from tests.service_lifecycle.simulation import SimulatedService

@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from quorumshift import registry
 from quorumshift.wiring.backups import BackupWiring
 from tests.service_lifecycle.restoring import call_etcd, list_keys
 from tests.service_lifecycle.terminal import Terminal
@@ -116,7 +117,6 @@ class Service:
     def _open_backup_record(self):
         from quorumshift.config.settings import Settings
         from quorumshift.wiring import Wiring
-        from quorumshift_guard.model.journals import Journal
 
         configuration = self.account.configuration
         unused = ("deploy", "handover", "topic", "repository", "listener", "test_url")
@@ -124,7 +124,7 @@ class Service:
         app = Wiring(settings, lambda name, *_: self._client(name))
         if configuration.is_blue_green:
             return app.job(BackupWiring).backup_log
-        return app.storage.named(Journal.BACKUP)
+        return app.storage.named(registry.guard_module("model.journals").Journal.BACKUP)
 
 
 def survive_a_total_loss(service, terminal):

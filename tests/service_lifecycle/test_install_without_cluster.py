@@ -18,6 +18,7 @@ BROKEN = 1
 
 @pytest.mark.slow
 @pytest.mark.timeout(3600)
+@pytest.mark.guard
 def test_install_status_and_doctor_show_why_the_first_tasks_form_no_cluster(tmp_path):
     command = [sys.executable, "-m", __name__, tmp_path]
     subprocess.run(command, cwd=Path(__file__).parents[2], check=True)

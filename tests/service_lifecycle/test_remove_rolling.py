@@ -16,6 +16,7 @@ from tests.service_lifecycle.test_install import INSTALL, REFUSED, remove_obstac
 
 @pytest.mark.slow
 @pytest.mark.timeout(3600)
+@pytest.mark.guard
 def test_uninstall_never_strands_the_rolling_starter(tmp_path):
     command = [sys.executable, "-m", __name__, tmp_path]
     subprocess.run(command, cwd=Path(__file__).parents[2], check=True)

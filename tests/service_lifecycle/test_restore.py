@@ -43,6 +43,7 @@ def run_as_program(scenario, engine, folder):
     subprocess.run(command, cwd=Path(__file__).parents[2], check=True)
 
 
+@pytest.mark.guard
 def test_a_rolling_service_restores_deleted_keys_and_undoes_that(tmp_path):
     run_as_program(restore_deleted_key, "rolling", tmp_path)
 
@@ -56,6 +57,7 @@ def test_restored_data_survives_a_total_loss_and_a_new_install_without_daily_sna
     run_as_program(lose_every_task_and_then_reinstall, "codedeploy", tmp_path)
 
 
+@pytest.mark.guard
 def test_a_total_loss_after_a_restore_brings_a_rolling_services_restored_data_back(tmp_path):
     run_as_program(lose_every_task_after_a_restore, "rolling", tmp_path)
 

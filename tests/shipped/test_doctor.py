@@ -34,7 +34,7 @@ def find_texts() -> Iterator[tuple[str, str]]:
     for file in (ROOT / ROOT_FILE, *sorted(ROOT.glob("examples/**/quorumshift.toml"))):
         yield file.relative_to(ROOT).as_posix(), file.read_text(encoding="utf-8")
     for server in starter.list_servers():
-        for engine in registry.ENGINES:
+        for engine in registry.list_engines():
             with contextlib.suppress(InvalidRequest):  # the server has no starter for this engine
                 files = starter.build_files(server, "orders", engine)
                 yield f"init-{server}-{engine}", files[starter.CONFIGURATION].decode()
@@ -84,6 +84,7 @@ def install_and_run_doctor(text: str, folder: Path) -> dict[str, dict[str, str]]
     return failures
 
 
+@pytest.mark.guard
 def test_configurations_are_found_in_every_source():
     assert {ROOT_FILE, "examples/http/openraft/quorumshift.toml", "init-nats-rolling"} <= {*SHIPPED}
     assert any(name.startswith("docs/") for name in SHIPPED)

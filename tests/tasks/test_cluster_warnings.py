@@ -2,26 +2,9 @@
 
 import pytest
 
-from guard_tests.simulations.terminal import terminal
-from quorumshift.domain.cluster.abilities import Ability
 from quorumshift.domain.cluster.warnings import DatabaseUsage, warn_of_low_space
-from tests.crash.calls import FaultyRaft
-
-GIB = 1 << 30
-
-
-@pytest.fixture
-def percents(monkeypatch):
-    """How much of its 2 GiB quota each node uses."""
-    used = [10, 10, 10]
-
-    def fetch_usage(_, addresses):
-        sizes = (2 * GIB * percent // 100 + 1 for percent in used)
-        return [DatabaseUsage(*pair, 2 * GIB) for pair in zip(addresses, sizes, strict=False)]
-
-    monkeypatch.setattr(FaultyRaft, "fetch_usage", fetch_usage, raising=False)
-    monkeypatch.setattr(FaultyRaft, "abilities", {Ability.REPORT_USAGE})
-    return used
+from tests.crash.database_usage import GIB
+from tests.crash.database_usage import percents as percents
 
 
 @pytest.mark.parametrize("world", ["codedeploy"], indirect=True)
@@ -34,19 +17,6 @@ def test_the_fullest_database_is_reported_once_a_day_and_as_it_grows(world, perc
 
     assert [count_alerts(percent) for percent in (79, 80, 89, 90, 95, 99)] == [0, 1, 1, 2, 3, 3]
     assert count_alerts(99, after=86_400) == 4
-
-
-@pytest.mark.extended
-@pytest.mark.parametrize("shape", ["static", "static,observes"], ids=["guarded", "observing"])
-def test_a_guard_alerts_and_status_gives_the_same_advice(tmp_path, percents, shape):
-    advice = f'ETCD_QUOTA_BACKEND_BYTES = "{4 * GIB}"'
-    with terminal(shape, tmp_path) as cli:
-        assert "warnings" not in cli.json(0, "status")
-        percents[2] = 85
-        cli.wait(700)
-        assert advice in cli.message("the database is nearly full")
-        status = cli.run(0, "status")
-        assert (status.count("uses 85% of its quota"), status.count(advice)) == (1, 1)
 
 
 def test_a_quota_is_never_raised_beyond_what_etcd_recommends():

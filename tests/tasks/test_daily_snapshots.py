@@ -11,13 +11,13 @@ from dataclasses import replace
 
 import pytest
 
-from guard_tests.simulations.daily_snapshots import DAYS_KEPT, HOUR, FakeSnapshots
 from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
 from quorumshift.domain.cluster.unfinished_restore import UnfinishedRestore
 from quorumshift.domain.snapshots.backups import POSTPONED
 from quorumshift.usecases.cluster.observer import Observer
 from quorumshift.wiring.backups import BackupWiring
 from tasks.wiring import wiring
+from tests.crash.fake_snapshots import DAYS_KEPT, HOUR, FakeSnapshots
 from tests.crash.scripted import ACCESS_DENIED, AFTER_BAKE, BLUE
 
 pytestmark = pytest.mark.parametrize("world", ["codedeploy", "ecs"], indirect=True)

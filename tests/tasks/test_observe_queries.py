@@ -1,9 +1,6 @@
 """Tests the ``Observe`` function's queries. The events are literal, because other releases send
 them."""
 
-import pytest
-
-from guard_tests.simulations.terminal import terminal
 from quorumshift.wiring import Wiring
 from tasks.wiring import wiring
 from tests.crash.scripted import BLUE
@@ -40,17 +37,3 @@ def test_try_health_check_sends_the_check_to_every_task(world, probe, monkeypatc
     statuses = world.call("Observe", {"tryHealthCheck": check})["tryHealthCheck"]
     assert list(statuses.values()) == [200] * 3
     assert set(probe.requests) == {f"http://{address}:8080/ready" for address in statuses}
-
-
-@pytest.mark.extended
-def test_a_guard_adds_its_stored_rollback_target_to_the_revisions_in_use(tmp_path, monkeypatch):
-    monkeypatch.setattr(
-        "quorumshift_guard.tasks.observe.find_previous_revision", lambda *_: "sample:1"
-    )
-    with terminal("double", tmp_path) as cli:
-        event = {"revisionsInUse": {}}
-        call = cli.world.hub.spawn(lambda: cli.world.functions.call("Observe", event))
-        cli.until(lambda: call.over)
-    *serving, target = call.value["revisionsInUse"]
-    assert serving
-    assert target == "sample:1"

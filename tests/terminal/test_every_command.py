@@ -162,6 +162,7 @@ def test_every_cli_command_has_a_terminal_test_case():
 
 @pytest.mark.slow
 @pytest.mark.timeout(1800)
+@pytest.mark.guard
 def test_guard_commands_display_correctly_from_init_to_uninstall(tmp_path):
     session = Session(tmp_path)
     with session.account_of(PLAYGROUND):

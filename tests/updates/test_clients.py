@@ -22,7 +22,11 @@ def find_refusal(before, changes):
     return " ".join(list_refusals(make_edit(before, changes), FakeService()))
 
 
-@pytest.mark.parametrize("before", [INTERNAL, ENGINES["rolling"]], ids=["blue/green", "rolling"])
+@pytest.mark.parametrize(
+    "before",
+    [INTERNAL, pytest.param(ENGINES["rolling"], marks=pytest.mark.guard)],
+    ids=["blue/green", "rolling"],
+)
 def test_raising_the_format_is_refused_until_the_file_chooses_its_clients(before):
     newer = {"format": 4}
     assert 'service.clients = ["10.0.0.0/16"]' in find_refusal(before, newer)

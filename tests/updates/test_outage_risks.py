@@ -66,7 +66,11 @@ def read_advice(refusal):
             id="one risk for another",
         ),
         pytest.param(
-            PLAIN_ETCD | ENGINES["rolling"], {PATH: "/health"}, "quorum", id="container's path"
+            PLAIN_ETCD | ENGINES["rolling"],
+            {PATH: "/health"},
+            "quorum",
+            id="container's path",
+            marks=pytest.mark.guard,
         ),
         pytest.param(
             LAUNCHER, {COMMAND: ["etcdctl", "endpoint", "health"]}, "quorum", id="launcher command"
@@ -74,7 +78,9 @@ def read_advice(refusal):
         pytest.param(
             PLAIN_ETCD, {COMMAND: ["etcdctl", "endpoint", "health"]}, "quorum", id="etcd command"
         ),
-        pytest.param(ROLLING_LAUNCHER, {COMMAND: []}, "quorum", id="command removed"),
+        pytest.param(
+            ROLLING_LAUNCHER, {COMMAND: []}, "quorum", id="command removed", marks=pytest.mark.guard
+        ),
         pytest.param(PRODUCTION, SPOT, "0 of the 3 voters", id="all on Spot"),
         pytest.param(
             SPARE_TASKS_ON_SPOT, {"service.on_demand_base": 1}, "1 of the 3", id="lower base"
@@ -85,7 +91,13 @@ def read_advice(refusal):
         pytest.param(
             SPARE_TASKS_ON_SPOT | THREE_OF_FIVE_VOTE, {"raft.voters": 5}, "Spot", id="more voters"
         ),
-        pytest.param(PRODUCTION | ENGINES["rolling"], SPOT, "Spot", id="Spot with a guard"),
+        pytest.param(
+            PRODUCTION | ENGINES["rolling"],
+            SPOT,
+            "Spot",
+            id="Spot with a guard",
+            marks=pytest.mark.guard,
+        ),
     ],
 )
 def test_a_new_risk_is_refused_with_advice_that_is_accepted(before, changes, expected):
@@ -101,7 +113,12 @@ def test_a_new_risk_is_refused_with_advice_that_is_accepted(before, changes, exp
     [
         pytest.param({PATH: "/ping"}, {PATH: "/health"}, id="the application's own endpoint"),
         pytest.param(PLAIN_ETCD, {PATH: ALWAYS}, id="recommended path"),
-        pytest.param(ROLLING_LAUNCHER | {PATH: "/livez"}, {PATH: "/health"}, id="unused path"),
+        pytest.param(
+            ROLLING_LAUNCHER | {PATH: "/livez"},
+            {PATH: "/health"},
+            id="unused path",
+            marks=pytest.mark.guard,
+        ),
         pytest.param(
             LAUNCHER | {PATH: "/health", "raft.launcher": False},
             {"raft.launcher": True},
@@ -132,6 +149,7 @@ def test_a_service_that_has_both_risks_can_still_be_updated(changes):
     assert explain_refusal(LAUNCHER | {PATH: "/health"} | PRODUCTION | SPOT, changes) == ""
 
 
+@pytest.mark.guard
 def test_a_nats_health_check_that_needs_a_quorum_is_refused_with_a_path_that_is_accepted():
     nats = ENGINES["rolling"] | {"raft.dialect": "nats", "raft.secret": "orders/nats"}
     refusal = explain_refusal(nats, {COMMAND: ["wget", "http://localhost:8222/healthz"]})

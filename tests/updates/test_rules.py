@@ -92,6 +92,7 @@ def test_a_failing_health_check_cannot_be_forced():
     assert "404" in explain_refusal({}, NEW_PATH | {"environment.force_changes": [*NEW_PATH]})
 
 
+@pytest.mark.guard
 def test_the_engine_changes_only_through_the_migration_from_codedeploy():
     undo = {"deployment.engine": "codedeploy", "deployment.moved_from_codedeploy": False}
     assert not explain_refusal({}, MOVED)
@@ -125,6 +126,7 @@ def test_the_serving_tasks_must_pass_a_new_health_check(states, statuses, expect
     assert bool(reason) == bool(expected)
 
 
+@pytest.mark.guard
 def test_health_check_is_tried_on_the_tasks_only_if_the_edit_makes_it_stricter():
     assert "within 2 s" in explain_refusal({}, {"load_balancer.health_timeout_seconds": 2})
     assert not explain_refusal({}, {"load_balancer.health_timeout_seconds": 9})
@@ -237,6 +239,7 @@ def test_an_edit_that_resets_the_weights_is_refused_while_green_serves(changes, 
         assert not explain_refusal(ENGINES[engine], changes)
 
 
+@pytest.mark.guard
 def test_an_unrelated_edit_must_not_undo_a_scale_out():
     alarms = {"alarms.own": ["errors"]}
     # With `ecs`, alarms are part of the service, so updating them restores the configured count.

@@ -1,11 +1,7 @@
 """A deployment that is refused as busy says who started the other one."""
 
-import json
-
 import pytest
 
-from guard_tests.simulations.command_scenarios import DEPLOY
-from guard_tests.simulations.terminal import terminal
 from tests.crash.scripted import IMAGE
 from tests.crash.source import SOURCE
 from tests.workflows.overlapping_releases import FIX_IMAGE, OverlappingReleases
@@ -33,15 +29,3 @@ def test_a_running_blue_green_deployment_is_attributed(world):
 def test_an_execution_that_is_still_building_is_attributed(world):
     refusal = read_refusal(world, {"source": SOURCE})
     assert "execution first is preparing a deployment (started by alice)." in refusal
-
-
-@pytest.mark.parametrize("shape", ["double", "static"])
-def test_the_guard_attributes_a_running_deployment(shape, tmp_path):
-    """``static`` has a node down, so the health check refuses. Otherwise, the record does."""
-    with terminal(shape, tmp_path, "", "") as cli:
-        cli.run(0, f"{DEPLOY} --no-wait --initiator alice")
-        cli.until(lambda: cli.world.first.state == "PollDeployment")
-        assert ", started by alice)" in " ".join(cli.run(4, DEPLOY).split())
-        second = cli.world.machines.start("deploy", "second", json.dumps({"initiator": "bob"}))
-        cli.until(lambda: second.ended)
-        assert "is in progress (started by alice)." in second.ended.cause

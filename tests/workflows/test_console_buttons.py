@@ -4,8 +4,6 @@ import json
 
 import pytest
 
-from guard_tests.simulations.terminal import terminal
-from tests.crash.machines import DEPLOY
 from tests.github.simulated_jobs import GUARD, open_pipeline
 
 pytestmark = pytest.mark.extended
@@ -83,6 +81,7 @@ def test_such_a_redrive_leaves_a_newer_release_alone(pipeline):
 
 
 @pytest.mark.slow
+@pytest.mark.guard
 def test_a_guard_lets_such_a_redrive_deploy_after_a_redeployment_or_a_failed_release(tmp_path):
     with open_pipeline(GUARD, tmp_path) as pipeline:
         execution = stop_in(pipeline, "VerifyRaft")
@@ -121,16 +120,3 @@ def test_new_execution_runs_the_pre_deploy_steps_again(tmp_path):
         first = pipeline.deploy("first", image=pipeline.push())
         pipeline.deploy("second", **json.loads(first.given))
         assert pipeline.world.migrations == ["v2", "v2"]
-
-
-@pytest.mark.slow
-def test_new_execution_with_the_guards_own_input_resumes_a_held_deployment(tmp_path):
-    with terminal("static,outside,unbaked,one-way", tmp_path) as cli:
-        cli.somebody_deploys()
-        cli.until(lambda: "12" in cli.revisions())
-        cli.world.machines.stop(cli.world.first)  # too late to roll back, so it's held
-        cli.wait(300)
-        assert cli.json(0, "status")["hold"]
-        cli.world.machines.start(DEPLOY, "console", cli.world.first.given)
-        cli.until_ended()
-        assert cli.revisions() == ["12"] * 3

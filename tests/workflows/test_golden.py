@@ -13,7 +13,6 @@ from statelint.linter import Linter
 
 from quorumshift.cli.main import main
 from quorumshift.domain.request.request import KEYS, parse_request
-from quorumshift.domain.rules import Phase
 from tests.workflows.event_costs import list_next_states
 from tests.workflows.interpreter import get_state_type
 from workflows.rendered import GOLDEN, NAMES, machine
@@ -279,25 +278,7 @@ def test_a_handover_concludes_after_any_error_and_ends_within_codedeploys_one_ho
             assert state["Catch"][-1]["Next"] == "Conclude"
 
 
-def test_the_guard_has_a_state_named_after_each_phase_except_three() -> None:
-    """This makes the phase visible in the Step Functions console. ``WhichPhase`` chooses the
-    snapshot, or one of several states that all run ``PollDeployment``."""
-    from quorumshift_guard.workflows.rolling import MACHINES as VARIANTS
-
-    assert {name: machine(name) for name in VARIANTS} == {
-        name: make() for name, make in VARIANTS.items()
-    }, "run `make golden`"
-    rolling = load_states("guard")
-    snapshot, *phases = rolling["WhichPhase"]["Choices"]
-    assert rolling[snapshot["Next"]]["Resource"] == "${SaveSnapshot}"
-    chosen = {choice["StringEquals"]: choice["Next"] for choice in phases}
-    assert chosen.keys() < {*Phase}
-    assert {rolling[name]["Resource"] for name in chosen.values()} == {"${PollDeployment}"}
-    named = {name[0].lower() + name[1:] for name in rolling}
-    assert {*Phase} - named == {Phase.PREPARING, Phase.REPLACING, Phase.ENDED}
-
-
-@pytest.mark.parametrize("name", [*NAMES, "guard", "repair"])
+@pytest.mark.parametrize("name", [*NAMES, "guard", pytest.param("repair", marks=pytest.mark.guard)])
 def test_statelint_and_motos_parser_accept_each_definition(name: str) -> None:
     """The last assertion breaks a transition, to show that the linter can fail."""
 

@@ -225,6 +225,7 @@ def test_a_local_rehearsal_skips_command_steps_unless_run_pre_deploy_is_set(tmp_
     assert len(replace(options, run_pre_deploy=True).overrides["checks"]) == 1
 
 
+@pytest.mark.guard
 def test_rolling_mode_rejects_pre_deploy_steps_because_other_tools_would_bypass_them():
     with pytest.raises(InvalidConfiguration, match="in your CI pipeline"):
         load(ROOT / "tests/testdata/rolling.toml", {"checks": [FUNCTION_STEP]})

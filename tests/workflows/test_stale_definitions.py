@@ -9,8 +9,8 @@ from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.install.rendered_workflows import refuse_stale_workflows
 from tests.archives import run_in, unpack_source
 from tests.cli.running import run_in_account
-from tests.install.account import GuardedAccount
-from tests.source_files import ROOT
+from tests.guard_harness import import_guard_harness
+from tests.source_files import HAS_GUARD, ROOT
 from tests.synthesized import ROLLING
 from workflows.rendered import GOLDEN
 from workflows.sources import find_sources
@@ -32,7 +32,7 @@ def checkout(tmp_path):
 
 
 def check(checkout):
-    for folder in ("workflows", GUARD_WORKFLOWS):
+    for folder in ("workflows", *([GUARD_WORKFLOWS] * HAS_GUARD)):
         refuse_stale_workflows(checkout / folder / "golden", checkout)
 
 
@@ -49,9 +49,9 @@ def test_the_committed_checksums_are_current():
     [
         "workflows/deploy.py",
         "workflows/handover.py",
-        "packages/guard/quorumshift_guard/workflows/rolling.py",
+        pytest.param(GUARD_WORKFLOWS + "rolling.py", marks=pytest.mark.guard),
         "workflows/sdk.py",
-        "packages/guard/quorumshift_guard/workflows/golden/guard.asl.json",
+        pytest.param(GUARD_WORKFLOWS + "golden/guard.asl.json", marks=pytest.mark.guard),
         "quorumshift/states.py",
     ],
 )
@@ -108,8 +108,10 @@ def test_synth_refuses_an_edited_workflow(tmp_path):
 
 
 @pytest.mark.extended
+@pytest.mark.guard
 def test_install_refuses_an_edited_workflow(tmp_path, monkeypatch, capfd):
-    account, config = GuardedAccount(), tmp_path / "guard.toml"
+    account = import_guard_harness("cli.guarded_account").GuardedAccount()
+    config = tmp_path / "guard.toml"
     account.draft(config)
     append(unpack_source(tmp_path, *APP) / GUARD_WORKFLOWS / "rolling.py")
     monkeypatch.setattr("quorumshift.bundle.root", lambda: tmp_path)

@@ -34,7 +34,12 @@ LONGEST_DESCRIPTION = 256
 
 
 @pytest.mark.parametrize(
-    ("name", "states"), [("deploy", DEPLOY), ("handover", HANDOVER), ("repair", REPAIRS)]
+    ("name", "states"),
+    [
+        ("deploy", DEPLOY),
+        ("handover", HANDOVER),
+        pytest.param("repair", REPAIRS, marks=pytest.mark.guard),
+    ],
 )
 def test_the_state_table_matches_each_machines_names_types_and_comments(
     name: str, states: tuple[State, ...]
@@ -46,6 +51,7 @@ def test_the_state_table_matches_each_machines_names_types_and_comments(
     assert actual == {state.name: (state.type, state.comment) for state in states}
 
 
+@pytest.mark.guard
 def test_the_states_that_only_the_guard_has_match_the_rolling_state_table() -> None:
     guard_only = machine("guard")["States"].keys() - machine("deploy")["States"].keys()
     assert guard_only == {state.name for state in ROLLING}

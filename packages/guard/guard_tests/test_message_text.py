@@ -7,10 +7,10 @@ import pytest
 
 from guard_tests.decisions.sample_advice import HELD, find_gaps_by_code
 from guard_tests.decisions.sample_decisions import ONE_REPLACED, STATIC, three_service_record
+from guard_tests.simulations.playground import playground
 from guard_tests.situations import services
 from quorumshift_guard.decisions.gaps import find_hold_gaps
 from quorumshift_guard.model.services import describe_running_versions
-from tests.docs.playground import playground
 
 
 def test_a_hold_reminder_has_one_sentence_for_each_reason():

@@ -80,6 +80,7 @@ def test_listed_clients_reach_the_listener_and_the_client_port(synthesize):
     }
 
 
+@pytest.mark.guard
 def test_the_client_group_opens_nothing_but_the_service(synthesize):
     _, template = synthesize("etcd", "rolling")
     ((name, group),) = (
@@ -90,6 +91,7 @@ def test_the_client_group_opens_nothing_but_the_service(synthesize):
     assert [rule["ToPort"] for rule in rules if template.target(rule["GroupId"]) == name] == [23790]
 
 
+@pytest.mark.guard
 def test_a_format_3_starter_still_admits_its_vpc(synthesize):
     _, template = synthesize("etcd", "rolling", {"format": 3}, without="secure")
     assert list_open_ranges(template) == {"10.0.0.0/16"}

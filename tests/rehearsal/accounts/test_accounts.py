@@ -80,6 +80,7 @@ number of fix commands that ``doctor`` should print."""
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("name", ACCOUNTS, ids=lambda name: f"{ACCOUNTS[name][0]}-{name}")
+@pytest.mark.guard
 def test_a_running_cluster_is_guarded_without_a_restart(name, tmp_path):
     """Runs ``run_scenario`` in a subprocess, because a process can have only one simulated AWS."""
     try:

@@ -42,6 +42,7 @@ ROLE = f"arn:aws:iam::{ACCOUNT}:role/{{}}"
 
 @pytest.mark.slow
 @pytest.mark.timeout(1500)
+@pytest.mark.guard
 def test_two_guards_work_independently_with_only_the_printed_iam_policies(tmp_path):
     """Runs ``run_scenario`` in a subprocess, because a process can have only one simulated AWS."""
     command = [sys.executable, "-m", "tests.rehearsal.accounts.test_restricted_account", tmp_path]

@@ -167,6 +167,7 @@ def test_missing_safeguards_are_reported_once_and_required_only_with_the_config_
     assert ("requireSafeguards" in request) is bool(config)
 
 
+@pytest.mark.guard
 def test_a_guard_gets_the_files_environment(runner, world, good):
     file = runner.folder / "quorumshift.toml"
     file.write_bytes((ROOT / "tests/testdata/rolling.toml").read_bytes())

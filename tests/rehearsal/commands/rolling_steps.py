@@ -15,7 +15,7 @@ from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.releases import VERSION
 from quorumshift_rehearsal.rolling.shapes import get_alarm_name
 from tests.docs.blocks import is_excerpt, parse_console_block
-from tests.docs.playground import CLUSTER, GUARD
+from tests.docs.playground_names import CLUSTER, GUARD
 from tests.docs.sample_output import INSTALLS, LIST
 from tests.rehearsal.action.action_runner import Runner
 from tests.rehearsal.commands.stage import Stage, Step

@@ -23,5 +23,6 @@ def shared(request, tmp_path_factory):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("step", make_step_params(STEPS))
+@pytest.mark.guard
 def test_cli_step_passes_against_the_packaged_lambda_functions(step, shared, tmp_path, capsys):
     shared.run(step, tmp_path, capsys)

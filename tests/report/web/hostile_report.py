@@ -1,11 +1,6 @@
-"""Provides an HTML injection string, a parser for HTML reports, and a sample report of a crash."""
+"""Provides an HTML injection string and a parser for HTML reports."""
 
-import json
 from html.parser import HTMLParser
-from pathlib import Path
-from typing import Any
-
-from tests.docs.playground import playground
 
 HOSTILE = "</script><script>alert(1)</script><img src=x onerror=alert(1)>\u2028\x1b[2J"
 
@@ -41,13 +36,3 @@ class ParsedPage(HTMLParser):
     def handle_data(self, data: str) -> None:
         if self._inside:
             self.texts.append((self._inside, data))
-
-
-def build_crash_report_data(folder: Path, options: str = "") -> dict[str, Any]:
-    """Run ``report`` after a new voter has crashed, and return the data embedded in the page."""
-    with playground("static", folder, "bad:voter@0+120") as cli:
-        cli.somebody_deploys()
-        cli.until_ended()
-        cli.run(0, f"report -o {folder}/crash.html {options}")
-    parts = ParsedPage((folder / "crash.html").read_text(encoding="utf-8"))
-    return json.loads(dict(parts.texts)["script application/json"])

@@ -20,12 +20,6 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from awsstage.testing.service import until
-from guard_tests.simulations.command_scenarios import (
-    APPROVALS,
-    BLUE_GREEN_TERMS,
-    deploy_and_reject_after_first_node,
-)
-from guard_tests.simulations.terminal import terminal
 from quorumshift.cli.live_page import LivePage, WebView
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.approval import TRAFFIC, ApprovalPoint
@@ -33,6 +27,7 @@ from quorumshift.names import Names
 from quorumshift.report.read.frames import STAGE_CAPTIONS
 from quorumshift.report.web.page import render_html
 from tests.browser import CHROMIUM, CHROMIUM_MISSING, chromium
+from tests.guard_harness import import_guard_harness
 from tests.report.web.histories import (
     build_long_report_data,
     build_report_data,
@@ -40,7 +35,7 @@ from tests.report.web.histories import (
     iter_live_updates,
     simulate_histories,
 )
-from tests.report.web.hostile_report import HOSTILE, build_crash_report_data
+from tests.report.web.hostile_report import HOSTILE
 from tests.report.web.page_reader import RECORD_CONNECTION_MESSAGES, get_visible_text, wait_for_text
 
 if TYPE_CHECKING:
@@ -461,10 +456,11 @@ FIND_LOW_CONTRAST_TEXT = """() => {
 
 
 @pytest.mark.parametrize("width", [320, 390])
+@pytest.mark.guard
 def test_a_phone_shows_the_guard_the_verdict_and_the_end_of_the_log_on_its_first_screen(
     page: Page, opened: Open, tmp_path: Path, width: int
 ) -> None:
-    data = build_crash_report_data(tmp_path)
+    data = import_guard_harness("report.crash_report").build_crash_report_data(tmp_path)
     log = f"opening /data/{'x' * 90}\n" * 50 + "panic: no such table"
     page.set_viewport_size({"width": width, "height": 844})
     opened({**data, "tasks": [{**data["tasks"][0], "log": log}] * 3})
@@ -486,10 +482,12 @@ def read_lane_labels(page: Page) -> dict[str, str]:
     return dict(zip(names, labels, strict=True))
 
 
+@pytest.mark.guard
 def test_every_node_lane_starts_as_old_when_services_are_updated_moments_apart(
     page: Page, tmp_path
 ) -> None:
     """Each node has its own service. After 120 seconds, only the canary has been replaced."""
+    terminal = import_guard_harness("simulations.terminal").terminal
     with terminal("static", tmp_path) as cli:
         cli.somebody_deploys()
         cli.wait(120)
@@ -500,12 +498,15 @@ def test_every_node_lane_starts_as_old_when_services_are_updated_moments_apart(
     assert page.locator("#lanes svg:has(.l-new)").count() == 1
 
 
+@pytest.mark.guard
 def test_rolling_report_shows_steps_and_node_lanes_without_blue_green_terms(
     page: Page, tmp_path: Path
 ) -> None:
     """The deployment is rejected after the first node, and rolls back to ``sample:11``."""
+    scenarios = import_guard_harness("simulations.command_scenarios")
+    terminal = import_guard_harness("simulations.terminal").terminal
     with terminal("static", tmp_path) as cli:
-        deploy_and_reject_after_first_node(cli)
+        scenarios.deploy_and_reject_after_first_node(cli)
         cli.run(0, f"report -o {tmp_path}/page.html")
     page.goto((tmp_path / "page.html").as_uri())
     assert "release node-2" in get_visible_text(page, "path")
@@ -516,5 +517,5 @@ def test_rolling_report_shows_steps_and_node_lanes_without_blue_green_terms(
     assert "leader" in rows["node-2"], rows
     assert page.locator("#lanes .l-new").count()
     # Ignore the approval points' names, which both kinds of deployment share.
-    shown = APPROVALS.sub("", page.locator("body").inner_text())
-    assert BLUE_GREEN_TERMS.findall(shown) == []
+    shown = scenarios.APPROVALS.sub("", page.locator("body").inner_text())
+    assert scenarios.BLUE_GREEN_TERMS.findall(shown) == []

@@ -10,7 +10,6 @@ import hashlib
 import json
 import re
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -21,7 +20,7 @@ from quorumshift.domain.deployment.stop_records import build_preemption_record
 from quorumshift.report.web.page import PageModel, remove_report_advice, render_html
 from quorumshift.report.web.sharing import shared
 from tests.report.web.histories import build_report_data, simulate_histories
-from tests.report.web.hostile_report import HOSTILE, ParsedPage, build_crash_report_data
+from tests.report.web.hostile_report import HOSTILE, ParsedPage
 
 
 def test_page_opened_late_gets_the_same_frames_as_a_page_that_was_updated_live() -> None:
@@ -38,17 +37,6 @@ def test_page_opened_late_gets_the_same_frames_as_a_page_that_was_updated_live()
         live_frames += live.build_update(execution, 0.0)["frames"]
     assert frames == live_frames
     assert len({frame["at"] for frame in frames}) > 30
-
-
-@pytest.mark.extended
-@pytest.mark.parametrize("options", ["", "--share"])
-def test_report_identifies_the_guard_and_omits_the_advice_to_run_report(
-    tmp_path: Path, options: str
-) -> None:
-    report = build_crash_report_data(tmp_path, options)
-    assert (report["name"], report["cluster"]) == ("sample", "main")
-    assert "Next: Read the task's logs, then fix the image" in report["cause"]
-    assert "quorumshift report" not in json.dumps(report)
 
 
 def test_the_remarks_keep_a_warning_that_the_short_heading_omits() -> None:

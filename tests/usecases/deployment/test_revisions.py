@@ -219,6 +219,7 @@ def test_a_retirement_keeps_the_serving_image_when_its_tag_has_moved(account):
     assert account.runs == account.old
 
 
+@pytest.mark.guard
 def test_only_blue_green_refuses_an_unmarked_upgrade_because_a_guard_marks_it_itself(account):
     etcd = "quay.io/coreos/etcd"
     account.images = EcrImages(account.ecr, OWN_REPOSITORY, (etcd,), any_tag=True)

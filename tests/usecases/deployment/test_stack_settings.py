@@ -18,11 +18,10 @@ from unittest.mock import Mock
 import pytest
 from moto import mock_aws
 
+from quorumshift import registry
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.containers import PENDING_IMAGE
 from quorumshift.domain.request.provenance import STACK_TAG
-from quorumshift_guard.aws.images import Pinner
-from quorumshift_guard.model.versions import Image, Version
 from tasks import register_task_definition
 from tests.usecases.deployment.revision_account import OWN_REPOSITORY, Account
 
@@ -320,13 +319,20 @@ def test_apply_settings_is_refused_if_the_stacks_latest_revision_was_deleted(acc
 
 
 @pytest.mark.parametrize("pinned_by", ["guard", "stack update"])
+@pytest.mark.guard
 def test_pinning_images_does_not_change_the_settings(account, pinned_by):
+    versions = registry.guard_module("model.versions")
     stack = account.record(register_with_sidecar(account))
     digest = account.push("v2")
     if pinned_by == "guard":
-        images = (Image("app", f"{OWN_REPOSITORY}:old", digest), Image("agent", "agent:1", digest))
-        pinner = Pinner(account.ecr, lambda _: account.definitions)
-        account.live = pinner.ensure_revision(Version(stack, images, ""))
+        images = (
+            versions.Image("app", f"{OWN_REPOSITORY}:old", digest),
+            versions.Image("agent", "agent:1", digest),
+        )
+        pinner = registry.guard_module("aws.images").Pinner(
+            account.ecr, lambda _: account.definitions
+        )
+        account.live = pinner.ensure_revision(versions.Version(stack, images, ""))
     else:
         account.live = account.definitions.register_edited(
             stack, lambda container: container.update(image=f"{container['image']}@{digest}")

@@ -31,16 +31,16 @@ from guard_tests.crash.world import (
     SHAPES_AND_ANSWERS,
     RollingWorld,
 )
-from guard_tests.simulations.terminal import Terminal, keyboard
+from guard_tests.simulations.terminal import GuardTerminal, keyboard
 from quorumshift.domain.cluster.observation import quorum
 from quorumshift.domain.reconciler.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.domain.rules import Rule
+from tests.crash.campaign import ATTENDED
 from tests.crash.faults import Fault, Schedule
 from tests.crash.functions import LONGEST_PAUSE
 from tests.crash.verdict import Wrong
 from tests.crash.world import BEGAN, FIRST, Ran
 
-ATTENDED = ",attended"
 ATTENDED_ENGINES = tuple(
     engine + ATTENDED
     for engine in (*ROLLING_ENGINES, *DECLARED_ENGINES * 3)
@@ -263,7 +263,7 @@ class AttendedWorld(_Day):
     @contextlib.contextmanager
     def _wired(self) -> Iterator[None]:
         with super()._wired(), tempfile.TemporaryDirectory() as folder, keyboard(self):
-            self.operator = Operator(self, Terminal(self, Path(folder), ""))
+            self.operator = Operator(self, GuardTerminal(self, Path(folder), ""))
             yield
 
     def _is_over(self) -> bool:

@@ -9,7 +9,7 @@ from quorumshift.report.model.status import Advice
 
 if TYPE_CHECKING:
     from guard_tests.crash.attended import AttendedWorld
-    from guard_tests.simulations.terminal import Terminal
+    from guard_tests.simulations.terminal import GuardTerminal
 
 REACTS_SECONDS = 60.0
 _RECHECK_SECONDS = 300.0
@@ -42,7 +42,7 @@ class Operator:
     ``last``: the most recent advice from ``status``.
     """
 
-    def __init__(self, world: AttendedWorld, terminal: Terminal) -> None:
+    def __init__(self, world: AttendedWorld, terminal: GuardTerminal) -> None:
         self._world, self._terminal = world, terminal
         self.typed: list[str] = []
         self.last = "no message came"

@@ -44,7 +44,6 @@ import random
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
-from email.utils import format_datetime
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -81,7 +80,7 @@ from quorumshift_guard.model.state import EarlierVersion, GuardState
 from quorumshift_guard.model.versions import Image, Version, fingerprint
 from tests.adapters.aws.api import make_client_error
 from tests.crash.aws import ALARM
-from tests.crash.external_faults import Deeds
+from tests.crash.external_faults import Deeds, retirement
 from tests.crash.faults import Fault, Schedule
 from tests.crash.functions import TIMEOUT
 from tests.crash.machines import DEPLOY, HANDOVER, Execution
@@ -677,18 +676,6 @@ class RollingWorld(World):
 
     def _ran(self) -> Ran:
         return replace(super()._ran(), forced=self.watcher.forced or self.watcher.ignored_alarm)
-
-
-def retirement(resources: list[str], date: float, **detail: Any) -> dict[str, Any]:
-    """Build an AWS Health retirement event, with the relevant fields of the guide's sample."""
-    start = format_datetime(datetime.fromtimestamp(date, UTC), usegmt=True)
-    usual = {"eventTypeCode": "AWS_ECS_TASK_PATCHING_RETIREMENT", "eventRegion": "us-east-1"}
-    return {
-        "source": "aws.health",
-        "detail-type": "AWS Health Event",
-        "resources": resources,
-        "detail": {**usual, "startTime": start, **detail},
-    }
 
 
 def _format_minute(at: float) -> str:

@@ -15,9 +15,9 @@ from fnmatch import fnmatch
 
 import pytest
 
+from guard_tests.infra.template import FUNCTION, ROLE, index_guard_functions, load_guard_template
 from quorumshift.config.settings import Settings
 from tests.docs.blocks import ROOT
-from tests.infra.guard_template import FUNCTION, ROLE, index_guard_functions, load_guard_template
 from tests.infra.template import Template, as_list, merge_stacks, read_stack_templates
 from tests.synthesized import (
     CREATED_ROLLING,

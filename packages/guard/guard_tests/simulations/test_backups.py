@@ -21,10 +21,11 @@ from pathlib import Path
 
 import pytest
 
-from guard_tests.simulations.daily_snapshots import DAYS_KEPT, HOUR, open_terminal_with_snapshots
+from guard_tests.simulations.daily_snapshots import open_terminal_with_snapshots
 from guard_tests.simulations.override_scenarios import hang_services
 from quorumshift import registry
 from tests.adapters.aws.api import make_client_error
+from tests.crash.fake_snapshots import DAYS_KEPT, HOUR
 
 pytestmark = pytest.mark.extended
 OBSERVED = "static,observes"

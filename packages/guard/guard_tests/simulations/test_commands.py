@@ -480,7 +480,7 @@ def test_status_reports_unsafe_percentages_until_they_are_fixed(cluster):
 @BOTH_SHAPES
 def test_no_row_is_wider_than_a_terminal_of_80_columns(held, shape, monkeypatch):
     cli = held(shape, "bad:crashes@0")
-    monkeypatch.setattr("guard_tests.simulations.terminal._Stream.isatty", lambda _: True)
+    monkeypatch.setattr("tests.cli.simulated.terminal._Stream.isatty", lambda _: True)
     monkeypatch.setenv("COLUMNS", "80")
     cli.printed = ""
     for command in ("status", "plan", "history"):

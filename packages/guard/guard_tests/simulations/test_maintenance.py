@@ -27,7 +27,7 @@ import time
 import pytest
 
 from guard_tests.crash.scheduler import RETIRED
-from guard_tests.crash.world import RollingWorld, retirement
+from guard_tests.crash.world import RollingWorld
 from guard_tests.simulations.accounts import RollingAccount
 from guard_tests.simulations.scenarios import (
     BOTH_SHAPES,
@@ -46,6 +46,7 @@ from guard_tests.simulations.scenarios import (
 from quorumshift.domain.maintenance.plan import DuePlan, DueVoter
 from quorumshift.domain.rules import ReplacementReason, Rule
 from quorumshift.domain.serialization import to_json
+from tests.crash.external_faults import retirement
 from tests.crash.faults import Fault
 from tests.crash.service import LOST
 from tests.sample import ACCOUNT, DIGEST, SETTINGS

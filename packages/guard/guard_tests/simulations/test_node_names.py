@@ -93,7 +93,7 @@ def test_replace_by_a_positional_name_like_b2_requires_interactive_confirmation(
         assert "may now refer to a different node" in cli.run(2, "replace b2 --yes")
         asked = []
         monkeypatch.setattr(sys.stdin, "isatty", lambda: True)
-        monkeypatch.setattr("guard_tests.simulations.terminal._Stream.isatty", lambda _: True)
+        monkeypatch.setattr("tests.cli.simulated.terminal._Stream.isatty", lambda _: True)
         monkeypatch.setattr("quorumshift.cli.prompts.ask_yes_no", asked.append)
         assert "currently refers to 10.0.0.2" in cli.run(4, "replace b2")
         assert asked == ["Replace the node in service node-2? [y/N] "]

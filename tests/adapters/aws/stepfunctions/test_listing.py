@@ -10,8 +10,6 @@ from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecu
 from quorumshift.adapters.aws.stepfunctions.history import order_by_start
 from quorumshift.adapters.aws.stepfunctions.sequence import StepFunctionsSequence
 from quorumshift.domain.errors import ObservationFailed
-from quorumshift_guard.aws.action_log import summarize_action
-from quorumshift_guard.model.actions import Machine, Result, StartExecution
 from tests.adapters.aws.api import Api, make_client_error
 
 MACHINE = "arn:aws:states:us-east-1:123456789012:stateMachine:sample-deploy"
@@ -60,15 +58,6 @@ def test_the_last_execution_is_the_one_that_started_last_even_on_a_later_page():
     api = Api("stepfunctions", list_executions=lambda nextToken="", **_: pages[nextToken])
     assert StepFunctionsSequence(api, MACHINE).last().name == "repair"
     assert len(api.calls) == 2  # nothing on the third page can have started later
-
-
-def test_a_taken_name_is_not_reported_as_a_started_execution():
-    api = Api("stepfunctions", start_execution=make_client_error("ExecutionAlreadyExists"))
-    name = StepFunctionsSequence(api, MACHINE).start_after("watch-1", "repair", "{}")
-    assert name == ""
-    action = StartExecution(Machine.REPAIR, "watch-1", "repair")
-    _, succeeded, _ = summarize_action(action, Result(0, name))
-    assert not succeeded
 
 
 def start_with_stale_reads(stale_reads, monkeypatch):

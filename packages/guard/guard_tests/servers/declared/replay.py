@@ -1,4 +1,4 @@
-"""Lists every preset's checks, and runs them against the responses in ``tests/testdata/presets``.
+"""Lists every preset's checks, and runs them against the responses in ``testdata/``.
 
 Each file there has one table per situation, which maps a request to ``[status, body]``. For a
 sidecar, it maps a command to ``[exit code, output]``. A situation lists only the responses that
@@ -13,6 +13,7 @@ import subprocess
 import tomllib
 from dataclasses import dataclass, replace
 from importlib import resources
+from pathlib import Path
 from types import SimpleNamespace
 
 from quorumshift.adapters.access import Access
@@ -24,9 +25,8 @@ from quorumshift_guard.servers.declared.control import CallResult, DeclaredNodes
 from quorumshift_guard.servers.declared.doctor import load_sidecar_recipe
 from quorumshift_guard.servers.declared.http_checks import HttpCheck
 from quorumshift_guard.servers.declared.sidecars import Sidecars
-from tests.source_files import ROOT
 
-RESPONSES = ROOT / "tests/testdata/presets"
+RESPONSES = Path(__file__).with_name("testdata")
 NODE, PEERS = "10.0.0.1", ("10.0.0.2", "10.0.0.3")
 TOOLS = (
     *("curl", "redis-cli", "valkey-cli"),

@@ -1,7 +1,7 @@
 """Tests that a node with an unreplicated index stays if the next revision moves its data
 directory.
 
-A ``situation`` names a set of responses in ``tests/testdata/presets``. A report's ``needed`` is the
+A ``situation`` names a set of responses in ``testdata/``. A report's ``needed`` is the
 reason why the node must not stop.
 """
 

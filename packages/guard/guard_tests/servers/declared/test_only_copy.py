@@ -8,6 +8,7 @@ from dataclasses import replace
 
 import pytest
 
+from guard_tests.cli.guarded_account import GuardedAccount
 from guard_tests.servers.declared.replay import (
     NODE,
     ReplayedNodes,
@@ -20,7 +21,6 @@ from quorumshift.config import load
 from quorumshift_guard.servers.declared.control import CallResult, DeclaredNodes
 from tests.cli.accounts import REGION
 from tests.docs.blocks import ROOT
-from tests.install.account import GuardedAccount
 
 pytestmark = pytest.mark.extended
 

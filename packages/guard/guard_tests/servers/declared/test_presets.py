@@ -6,6 +6,7 @@ each with its finding in ``seen``.
 
 import pytest
 
+from guard_tests.infra.template import index_guard_functions, load_guard_template
 from guard_tests.rehearsal.without_http.servers import SERVERS
 from guard_tests.servers.declared.sample_services import (
     ALL_SERVICES,
@@ -23,7 +24,6 @@ from quorumshift_guard.servers.declared.upgrades import why_outdated
 from quorumshift_rehearsal.stock import NAMES
 from tests.cli.running import run_in_account
 from tests.docs.blocks import ROOT
-from tests.infra.guard_template import index_guard_functions, load_guard_template
 from tests.synthesized import READY_BY_ECS, READY_BY_HTTP
 
 pytestmark = pytest.mark.extended

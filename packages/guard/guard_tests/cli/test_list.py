@@ -10,13 +10,13 @@ from unittest import mock
 
 import pytest
 
+from guard_tests.cli.fake_region import PAGE_SIZE, Region
 from quorumshift.adapters.aws.account import Account
 from quorumshift.cli.main import main
 from quorumshift.domain.overview import GuardRow
 from quorumshift.names import Names
 from tests.adapters.aws.api import make_client_error
 from tests.adapters.aws.loopback import Reply, serve_fake_aws
-from tests.cli.fake_region import PAGE_SIZE, Region
 from tests.sample import REPOSITORY
 
 pytestmark = pytest.mark.extended

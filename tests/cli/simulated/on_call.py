@@ -7,7 +7,7 @@ import re
 
 import pytest
 
-from tests.docs.shell import open_shell
+from tests.cli.simulated.shell import open_shell
 from tests.sample import REPOSITORY
 
 V2, V3 = f"sha256:{'a' * 64}", f"sha256:{'b' * 64}"

@@ -12,6 +12,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from guard_tests.infra.synthesis import list_resource_properties, synthesize_guard_stack
 from quorumshift.adapters.aws.installed_services import parse_deployment_template
 from quorumshift.cli.stored_configuration import (
     find_changed_keys,
@@ -23,7 +24,6 @@ from quorumshift.config.settings import evidence_group
 from quorumshift.install.bucket import PackageBucket
 from quorumshift.install.stacks import Stacks
 from tests.adapters.aws.api import Api, make_client_error
-from tests.install.guard_stack import list_resource_properties, synthesize_guard_stack
 from tests.synthesized import (
     IN_A_COMPANY,
     NAMED_AFTER_A_SERVICE,

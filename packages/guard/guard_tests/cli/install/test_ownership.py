@@ -14,13 +14,13 @@ import argparse
 
 import pytest
 
+from guard_tests.cli.guarded_account import GuardedAccount
 from quorumshift.adapters.aws.client import Client
 from quorumshift.cli.service import Service
 from quorumshift.config import load
 from quorumshift.domain.errors import InvalidRequest
 from tests.cli.accounts import REGION
 from tests.cli.running import run_in_account
-from tests.install.account import GuardedAccount
 
 pytestmark = pytest.mark.extended
 

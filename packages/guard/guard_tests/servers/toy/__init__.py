@@ -64,7 +64,7 @@ class Toy(ServerKind):
         return ToyRaft(self.capabilities(), settings.raft_port, settings.raft_options.replicas)
 
     def checks(self) -> ModuleType:
-        from tests.servers.toy import doctor
+        from guard_tests.servers.toy import doctor
 
         return doctor
 

@@ -1,7 +1,7 @@
 """A fake AWS account whose cluster has no guard installed yet."""
 
+from guard_tests.cli.guarded_account import GuardedAccount
 from tests.adapters.aws.api import make_client_error
-from tests.install.account import GuardedAccount
 
 
 class UnguardedAccount(GuardedAccount):

@@ -35,7 +35,7 @@ FILE = (
 
 @pytest.fixture
 def file(tmp_path, monkeypatch):
-    monkeypatch.setitem(registry.SERVERS, "toy", "tests.servers.toy")
+    monkeypatch.setitem(registry.SERVERS, "toy", "guard_tests.servers.toy")
     (path := tmp_path / "quorumshift.toml").write_text(FILE, encoding="utf-8")
     return path
 

@@ -8,7 +8,7 @@ import re
 
 import pytest
 
-from tests.docs.playground import playground
+from guard_tests.simulations.playground import playground
 
 pytestmark = pytest.mark.extended
 

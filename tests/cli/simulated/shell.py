@@ -1,4 +1,4 @@
-"""Runs the manual's shell commands against a simulated cluster.
+"""Runs shell commands, such as the manual's, against a simulated cluster.
 
 ``/bin/sh`` does the quoting and expansion, and reports the arguments that each program would get.
 The real quorumshift and AWS CLIs then run in this process, where they can reach the simulation.
@@ -20,16 +20,17 @@ from unittest import mock
 from greenlet import getcurrent
 
 from awsstage.testing.isolation import NO_ACCOUNT
-from guard_tests.crash.world import KINDS, RollingWorld
-from guard_tests.simulations.terminal import Terminal, keyboard
 from quorumshift.cli.main import main
 from quorumshift.config import load
+from tests.cli.simulated.operator_calls import OperatorCalls
+from tests.cli.simulated.terminal import Terminal, patch_cli
 from tests.config.files import PLAIN_HTTP_TOML
+from tests.crash.aws import ALARM
 from tests.crash.faults import read
 from tests.crash.recording import Invocation
 from tests.crash.stack import SimulatedStack
 from tests.crash.world import World
-from tests.docs.operator_calls import OperatorCalls
+from tests.guard_harness import import_guard_harness
 from tests.sample import ACCOUNT, SETTINGS
 
 SHARED, PER_NODE, PER_NODE_MANAGED = "rolling:double", "rolling:static", "rolling:each"
@@ -40,6 +41,19 @@ _shared: dict[str, Any] = {}
 TASKS = f"arn:aws:ecs:us-east-1:{ACCOUNT}:task/{SETTINGS.cluster}/"
 """Turns the ID of a simulated task into a full ARN."""
 
+_BLUE_GREEN_CONFIGURATION = """
+format = 3
+[service]
+name = "sample"
+desired_count = 3
+[raft]
+port = 2379
+dialect = "etcd"
+[deployment]
+engine = "{engine}"
+[alarms]
+own = ["{alarm}"]
+"""
 _PROGRAMS = r"""
 quorumshift() { printf '%s\0' quorumshift "$@"; echo; }
 aws() { printf '%s\0' aws "$@"; echo; }
@@ -55,12 +69,10 @@ class _Tty(io.StringIO):
 class Shell(Terminal):
     """A terminal whose user confirms every prompt."""
 
-    def __init__(self, world: World, folder: Path) -> None:
-        super().__init__(world, folder, "")
-        text = self._configuration.read_text().replace("rolling", world.settings.engine)
-        text = text.replace("[raft]", "[raft]\nrecovery_port = 2381")
-        text += PLAIN_HTTP_TOML if world.settings.engine in BLUE_GREEN else ""
-        self._configuration.write_text(text)
+    def __init__(self, world: World, folder: Path, configuration: str) -> None:
+        super().__init__(
+            world, folder, configuration.replace("[raft]", "[raft]\nrecovery_port = 2381")
+        )
         operations = world.aws.operations
         invoke = operations["lambda"]["invoke"]
 
@@ -141,23 +153,25 @@ class Shell(Terminal):
         return SimpleNamespace(status_code=200), response
 
 
-class _BlueGreenWorld(World):
-    server = None
-
-
 @contextlib.contextmanager
 def open_shell(layout: str, folder: Path, faults: str) -> Iterator[Shell]:
     """Start a healthy three-node cluster. The test fails if it violates a safety invariant."""
     import awscli  # noqa: F401 # sets AWS_DATA_PATH only once, so do it before os.environ is patched
 
-    world_class = _BlueGreenWorld if layout in BLUE_GREEN else RollingWorld
-    world = world_class(read(faults, KINDS), engine=layout, strict=True)
+    if layout in BLUE_GREEN:
+        world = World(read(faults), engine=layout, strict=True)
+        text = _BLUE_GREEN_CONFIGURATION.format(engine=layout, alarm=ALARM) + PLAIN_HTTP_TOML
+        patched_cli = patch_cli(world)
+    else:
+        guard = import_guard_harness("simulations.terminal")
+        world = guard.RollingWorld(read(faults, guard.KINDS), engine=layout, strict=True)
+        text, patched_cli = guard.build_configuration(world), guard.keyboard(world)
     world.settings = replace(world.settings, recovery_port=2381)
     # Rereading the execution history every two simulated seconds would dominate the run time.
     slow_polls = mock.patch("quorumshift.cli.commands.watch.PAUSE_SECONDS", 60)
-    with world.patched(), keyboard(world), slow_polls, contextlib.closing(world.hub):
+    with world.patched(), patched_cli, slow_polls, contextlib.closing(world.hub):
         world.hub.after(0, world._keep)
-        shell = Shell(world, folder)
+        shell = Shell(world, folder, text)
         shell.wait(60)
         yield shell
         assert world.watcher.wrong == {}, world.watcher.wrong

@@ -11,13 +11,13 @@ import shlex
 
 import pytest
 
+from guard_tests.cli.guarded_account import GuardedAccount
+from guard_tests.cli.unguarded_account import UnguardedAccount
 from quorumshift.cli.main import COMMANDS, _list_options, build_parser, main
 from quorumshift.config import load
 from tests.adapters.aws.api import make_client_error
 from tests.cli.accounts import REGION
 from tests.cli.running import run_in_account
-from tests.cli.unguarded_account import UnguardedAccount
-from tests.install.account import GuardedAccount
 
 pytestmark = pytest.mark.extended
 

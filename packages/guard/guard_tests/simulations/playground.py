@@ -17,16 +17,16 @@ from unittest import mock
 
 from guard_tests.crash.world import RollingWorld
 from guard_tests.simulations import terminal
+from tests.docs.playground_names import CLUSTER, GUARD
 from tests.sample import DEFINITION
 
-GUARD, CLUSTER = "node", "main"
 _ZONES = {"node-1": "us-east-1a", "node-2": "us-east-1b", "node-3": "us-east-1c"}
 _REVISION_OFFSET = 10
 _KEYS_WITH_SERVICE_NAME = ("group", "serviceName", "serviceArn", "service", "taskDefinition")
 
 
 @contextlib.contextmanager
-def playground(shape: str, folder: Path, faults: str = "") -> Iterator[terminal.Terminal]:
+def playground(shape: str, folder: Path, faults: str = "") -> Iterator[terminal.GuardTerminal]:
     """Yield a ``Terminal`` for an idle guarded cluster that has the playground's names."""
     with use_playground_names(), terminal.terminal(shape, folder, faults) as cli:
         cli.install_stack()

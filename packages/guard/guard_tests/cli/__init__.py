@@ -1,0 +1,1 @@
+"""Tests the commands against a guarded cluster."""

@@ -1,0 +1,1 @@
+"""Tests installing, updating and removing a guard."""

@@ -1,0 +1,1 @@
+"""Runs the real commands against the simulated clusters of ``tests/crash``, in virtual time."""
