@@ -1,4 +1,4 @@
-"""Gives the tasks of a simulated cluster (``tests/cli/simulated/shell.py``) logs in CloudWatch Logs."""
+"""Gives the tasks of a simulated cluster (``simulated/shell.py``) logs in CloudWatch Logs."""
 
 from quorumshift.domain.arns import arn_suffix
 

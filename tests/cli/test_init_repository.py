@@ -20,8 +20,8 @@ from quorumshift.config import load, override
 from quorumshift.config.inheritance import read_config_file
 from quorumshift.doctor.vpc import Subnet
 from quorumshift.domain.errors import InvalidRequest
+from tests.cli.action.push_inputs import compute_push_inputs
 from tests.cli.test_init_git import git
-from tests.github.push_inputs import compute_push_inputs
 
 FILE = Path("quorumshift.toml")
 

@@ -13,7 +13,7 @@ import pytest
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.messages.unfinished_release import find_unfinished_release
-from tests.github.simulated_jobs import GUARD, open_pipeline
+from tests.cli.action.simulated_jobs import GUARD, open_pipeline
 
 SLOW_GUARD = pytest.param(GUARD, marks=pytest.mark.slow)
 

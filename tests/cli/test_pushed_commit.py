@@ -22,8 +22,8 @@ from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.containers import PENDING_IMAGE
 from quorumshift.domain.request.request import parse_request
 from tasks import register_task_definition
+from tests.cli.action.push_inputs import compute_push_inputs
 from tests.config.files import MINIMAL_TOML
-from tests.github.push_inputs import compute_push_inputs
 from tests.usecases.deployment.revision_account import OWN_REPOSITORY, Account
 
 BUILD = '[build]\nrepository = "https://github.com/team/app"\n'

@@ -10,8 +10,8 @@ from quorumshift.domain.deployment.ownership import describe_busy_owner
 from quorumshift.domain.messages.commands import address_command
 from quorumshift.domain.messages.failure import suggest_command
 from quorumshift.domain.messages.unfinished_release import UnfinishedRelease
+from tests.cli.action.simulated_jobs import GUARD, open_pipeline
 from tests.crash.machines import ARNS, DEPLOY
-from tests.github.simulated_jobs import GUARD, open_pipeline
 
 NAMES = pytest.mark.parametrize("name", ["ada's-fix(2)", "-hotfix"])
 

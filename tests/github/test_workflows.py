@@ -3,7 +3,7 @@
 A part is a named group of tests (see tests/parts/table.py).
 """
 
-from tests.github.push_inputs import load_workflow_jobs
+from tests.cli.action.push_inputs import load_workflow_jobs
 from tests.parts.table import PARTS
 
 

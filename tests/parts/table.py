@@ -128,7 +128,7 @@ OTHERS = (
     Row("simulation", r"guard_tests/simulations/test_observing", BACKGROUND, together),
     Row("simulation", r"guard_tests/simulations/test_(bad_days|commands)", BACKGROUND, together),
     Row("simulation", r"guard_tests/simulations/test_(estimate|every_node|waiting)", BACKGROUND),
-    Row("models", r"^tests/domain/|guard_tests/model_checks/", BACKGROUND),
+    Row("models", r"^tests/domain/|guard_tests/(model_checks|workflows)/", BACKGROUND),
     Row(
         "models", r"^tests/(config/|probe/|usecases/|workflows/|report/test_)", BACKGROUND, together
     ),
@@ -177,9 +177,9 @@ OTHERS = (
     Row("rolling", r"^tests/selftest/test_playground", 0.65, by_test),
     Row("rolling", r"/commands/test_rolling_commands|^tests/docs/test_tutorial", 0.65),
     Row("rolling", r"^tests/docs/test_guard_transcript", 0.65),
-    Row("blue-green", r"^tests/terminal/.*blue_green", 0.65),
+    Row("blue-green", r"^tests/terminal_display/.*blue_green", 0.65),
     Row("rolling", r"guard_tests/rehearsal/rolling/test_observing", 0.65),
-    Row("rolling", r"^tests/terminal/", 0.65),
+    Row("rolling", r"^tests/terminal_display/", 0.65),
     Row("older-releases", r"::test_upgrade_from_an_older|secure_default.*\[older-", 0.65, by_test),
     Row("rolling", r"^tests/service_lifecycle/test_install_without_cluster", 0.65),
     Row("rolling", r"^tests/releases/test_(upgrade|old_guard).py::test_a_guard", 0.65, by_test),
@@ -208,6 +208,7 @@ OTHERS = (
     Row("etcd", r"^tests/(launcher/|servers/(etcd/|test_contract))", 0.5),
     Row("etcd", r"^tests/rehearsal/.*test_(load|members_api|observer|peer_relay)\.py", 0.5),
     Row("etcd", r"^tests/rehearsal/test_plain_container", 0.5),
+    Row("aws", r"^tests/cli/action/test_releases", 0.5),
     Row("packages", r"^tests/wheels/", 1, together),
     Row("packages", r"tests/(infra|cli|parts|report/web)/|/test_(starters|synthesis|toy)\.py", 1),
     Row("aws", r"^packages/awsstage/awsstage_tests/test_[a-l]", 0.5, together),

@@ -2,7 +2,7 @@
 
 Each command normally starts its own, which spends most of its time importing the CDK, starting Node
 and compiling the Lambda functions. Nothing else is reused: the app runs again for every command.
-``tests/wheels`` and ``tests/terminal`` cover the command's own process.
+``tests/wheels`` and ``tests/terminal_display`` cover the command's own process.
 
 Run as a program, this module is the ``quorumshift`` command with that one change.
 """

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.github.simulated_jobs import GUARD, open_pipeline
+from tests.cli.action.simulated_jobs import GUARD, open_pipeline
 
 pytestmark = pytest.mark.extended
 

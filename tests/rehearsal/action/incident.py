@@ -20,7 +20,7 @@ from quorumshift_rehearsal.prerequisites import COMMIT, _add_alarm
 from quorumshift_rehearsal.run import Rehearsal
 from quorumshift_rehearsal.samples import ETCD
 from quorumshift_rehearsal.views.outcome import as_json
-from tests.github.push_inputs import compute_push_inputs
+from tests.cli.action.push_inputs import compute_push_inputs
 from tests.rehearsal.action.action_runner import ROOT, Runner
 from tests.rehearsal.quick_config import write_quick_config
 

@@ -37,7 +37,7 @@ def staging(monkeypatch):
 @pytest.fixture
 def decline(monkeypatch):
     """Answer every prompt with no."""
-    monkeypatch.setattr("guard_tests.simulations.terminal._Stream.isatty", lambda _: True)
+    monkeypatch.setattr("tests.cli.simulated.terminal._Stream.isatty", lambda _: True)
     monkeypatch.setattr("sys.stdin", SimpleNamespace(isatty=lambda: True, readline=lambda: "n\n"))
 
 

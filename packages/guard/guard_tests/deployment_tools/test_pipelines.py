@@ -25,8 +25,8 @@ from guard_tests.deployment_tools.tofu import TOFU_BINARY
 from quorumshift_rehearsal.deploying.execution import machine_arn
 from quorumshift_rehearsal.programs import images
 from quorumshift_rehearsal.samples import ROOT
+from tests.cli.action.push_inputs import compute_push_inputs
 from tests.docs.blocks import iter_code_blocks
-from tests.github.push_inputs import compute_push_inputs
 from tests.rehearsal.action.action_runner import Runner
 
 COMMANDS_BY_HEADING = {

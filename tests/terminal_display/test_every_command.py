@@ -18,7 +18,7 @@ import pytest
 from quorumshift.cli.main import build_parser
 from quorumshift_rehearsal.samples import ETCD
 from tests.rehearsal.quick_config import write_quick_config
-from tests.terminal.screen import ESCAPED, HOSTILE, Screen, find_display_faults
+from tests.terminal_display.screen import ESCAPED, HOSTILE, Screen, find_display_faults
 
 pytestmark = pytest.mark.extended
 

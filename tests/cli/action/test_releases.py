@@ -17,9 +17,9 @@ from quorumshift.config.settings import ENVIRONMENT_VARIABLE
 from quorumshift.domain.request import request as request_module
 from quorumshift.domain.request.request import SCHEDULE
 from tasks.wiring import wiring
+from tests.cli.action.simulated_jobs import ADDRESS, GUARD, MODES, open_pipeline
 from tests.config.files import ROOT
 from tests.crash.machines import ARNS, DEPLOY
-from tests.github.simulated_jobs import ADDRESS, GUARD, MODES, open_pipeline
 
 pytestmark = pytest.mark.extended
 

@@ -8,7 +8,7 @@ from quorumshift.cli.action.request import BadInput, asked
 from quorumshift.cli.action.rerun import list_names
 from quorumshift.config import load
 from quorumshift.domain.request.containers import PENDING_IMAGE
-from tests.github.push_inputs import compute_push_inputs, load_workflow
+from tests.cli.action.push_inputs import compute_push_inputs, load_workflow
 from tests.rehearsal.action.action_runner import ROOT
 
 URI = "123456789012.dkr.ecr.us-east-1.amazonaws.com/app:v2"

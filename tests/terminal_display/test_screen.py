@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.terminal.screen import ESCAPED, find_display_faults
+from tests.terminal_display.screen import ESCAPED, find_display_faults
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.github.simulated_jobs import GUARD, open_pipeline
+from tests.cli.action.simulated_jobs import GUARD, open_pipeline
 from tests.sample import ACCOUNT
 
 

@@ -72,7 +72,7 @@ def install_and_run_doctor(text: str, folder: Path) -> dict[str, dict[str, str]]
     """Return the failed checks ``before`` and ``after`` installation."""
     file = folder / "quorumshift.toml"
     write_for_simulated_account(text, file)
-    command = [sys.executable, "-m", "tests.shipped.installation", str(file)]
+    command = [sys.executable, "-m", "tests.shipped_configurations.installation", str(file)]
     process = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert process.returncode == 0, process.stderr
     failures = json.loads(process.stdout)

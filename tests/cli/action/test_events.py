@@ -4,7 +4,7 @@ import pytest
 
 from quorumshift.cli.action.event import FORM_FIELDS
 from quorumshift.cli.action.request import BadInput
-from tests.github.push_inputs import COMMIT_MESSAGE, compute_push_inputs, load_workflow
+from tests.cli.action.push_inputs import COMMIT_MESSAGE, compute_push_inputs, load_workflow
 from tests.rehearsal.action.action_runner import load_action_yaml
 
 COMMIT = "0a1b2c3"

@@ -29,10 +29,10 @@ from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.request import parse_request
 from quorumshift_rehearsal.samples import ETCD, ROOT
 from tasks.wiring import wiring
+from tests.cli.action.push_inputs import compute_push_inputs
 from tests.crash.aws import ALARM
 from tests.crash.machines import DEPLOY
 from tests.crash.world import FIRST
-from tests.github.push_inputs import compute_push_inputs
 from tests.guard_harness import import_guard_harness
 from tests.service_lifecycle.simulation import SimulatedService
 
@@ -257,6 +257,7 @@ def test_a_step_counts_as_missing_if_its_command_differs_but_not_if_its_timeout_
 
 
 @pytest.mark.extended
+@pytest.mark.guard
 def test_every_released_file_can_be_read_with_only_the_standard_library():
     script = """
 import sys
@@ -265,6 +266,6 @@ for path in sys.argv[1:]:
     read_safeguards(Asked("", "", '{"image": "v2"}', "", config=path))
 """
     files = [ROOT / FILE, *ROOT.glob("tests/releases/*/*.toml")]
-    environment = {**NO_ACCOUNT, "PYTHONPATH": str(ROOT)}
+    environment = {**NO_ACCOUNT, "PYTHONPATH": f"{ROOT}:{ROOT}/packages/guard"}
     # The -S option hides site-packages, so any third-party import would fail the script.
     subprocess.run([sys.executable, "-S", "-c", script, *files], env=environment, check=True)
