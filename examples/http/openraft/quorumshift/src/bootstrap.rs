@@ -9,13 +9,13 @@ use futures_util::future::join_all;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::StateMachine;
 use crate::folder::Identity;
 use crate::http::{Problem, refuse, retry_later};
 use crate::node::Node;
 use crate::peers::{FAILURE_TIMEOUT, Standing, View};
 use crate::status::insert;
 use crate::types::{Incarnation, Location, Stuck};
+use crate::{StateMachine, discovery};
 
 #[derive(Deserialize)]
 struct Bootstrap {
@@ -80,6 +80,7 @@ async fn start_cluster<M: StateMachine>(
     if member.standing() != Standing::Running {
         return Err(retry_later("this node's server has just restarted"));
     }
+    discovery::remember(node, &Vec::from_iter(nodes.iter().map(|task| task.address)));
     let voters = nodes.into_iter().map(|Task { address, node }| (node, Location { address }));
     // openraft refuses if the request is a repeat, or if a peer got it first and has asked for
     // this node's vote. In both cases the cluster has already started.

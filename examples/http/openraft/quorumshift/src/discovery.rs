@@ -44,13 +44,13 @@ impl Leader {
 }
 
 /// Stores the members' addresses.
-pub fn remember<M: StateMachine>(node: &Node<M>, view: &View) {
-    // If the disk is full, the next view tries again.
+pub fn remember<M: StateMachine>(node: &Node<M>, addresses: &[IpAddr]) {
+    // If the disk is full, the next call tries again.
     _ = node.folder.update(|identity| {
         let peers = &mut identity.peers;
-        if !view.addresses.iter().all(|address| peers.contains(address)) {
-            peers.retain(|known| !view.addresses.contains(known));
-            view.addresses.iter().for_each(|address| peers.push_front(*address));
+        if !addresses.iter().all(|address| peers.contains(address)) {
+            peers.retain(|known| !addresses.contains(known));
+            addresses.iter().for_each(|address| peers.push_front(*address));
             peers.truncate(MAX_RECENT);
         }
     });
@@ -119,7 +119,7 @@ pub async fn find_leader<M: StateMachine>(node: &Node<M>) -> Option<Leader> {
         list_addresses(node).await.0.into_iter().map(fetch).collect();
     while let Some(view) = views.next().await {
         let Some(view) = view else { continue };
-        remember(node, &view);
+        remember(node, &view.addresses);
         is_ours_running |= view.is_active && view.incarnation == own.incarnation;
         match Leader::named_in(&view) {
             Some(leader) if is_ours(&leader) => {

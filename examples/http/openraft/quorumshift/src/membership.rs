@@ -147,7 +147,7 @@ impl<M: StateMachine> SettledLeader<M> {
         if !is_committed(&metrics) {
             return Err(retry_later("the previous change is still in progress"));
         }
-        discovery::remember(&node, &View::of(&member));
+        discovery::remember(&node, &View::of(&member).addresses);
         Ok(Self { node, member, metrics, deadline: Instant::now() + RESPONSE_TIMEOUT })
     }
 

@@ -17,7 +17,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendResult, SnapshotResponse, StreamAppendError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use openraft::{RaftNetworkFactory, RaftNetworkV2};
+use openraft::{EntryPayload, RaftNetworkFactory, RaftNetworkV2};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
@@ -28,8 +28,8 @@ use crate::machine::{Image, Snapshot};
 use crate::member::Member;
 use crate::node::{Node, run_to_completion};
 use crate::peers::Standing;
-use crate::types::{Incarnation, Location, Position, Types, Vote};
-use crate::{StateMachine, install, snapshots};
+use crate::types::{Entry, Incarnation, Location, Position, Types, Vote};
+use crate::{StateMachine, discovery, install, snapshots};
 
 /// openraft's own limit can be one heartbeat interval, which is too short for a large entry.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -85,6 +85,7 @@ async fn receive<M: StateMachine>(
     let member = node.member();
     match envelope.open(&node, &member)? {
         Message::Append(request) => {
+            remember_members(&node, &request.entries);
             let result = member.raft.append_entries(request).await;
             encode(result.map(|reply| reply.map_err(StreamAppendError::from)))
         }
@@ -95,6 +96,16 @@ async fn receive<M: StateMachine>(
                 member.note_handed_leadership();
             }
             encode(member.raft.handle_transfer_leader(request).await)
+        }
+    }
+}
+
+/// The next list may follow at once, and a member that it removes may be the one that's restored.
+fn remember_members<M: StateMachine>(node: &Node<M>, entries: &[Entry]) {
+    for entry in entries {
+        if let EntryPayload::Membership(list) = &entry.payload {
+            let addresses = Vec::from_iter(list.nodes().map(|(_, location)| location.address));
+            discovery::remember(node, &addresses);
         }
     }
 }

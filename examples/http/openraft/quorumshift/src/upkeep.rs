@@ -103,12 +103,12 @@ async fn watch_peers<M: StateMachine>(node: Arc<Node<M>>) {
     loop {
         let member = node.member();
         let own = View::of(&member);
-        discovery::remember(&node, &own);
+        discovery::remember(&node, &own.addresses);
         let is_waiting = own.standing == Standing::Waiting;
         if is_waiting || (own.leader.is_none() || own.is_impaired) && node.has_data() {
             let census = discovery::take_census(&node).await;
             for view in census.views.values() {
-                discovery::remember(&node, view);
+                discovery::remember(&node, &view.addresses);
                 _ = peers::learn_from(view, &member).await; // a failed write is tried again
             }
             act_on(&node, &member, &census).await;
