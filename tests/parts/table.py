@@ -109,6 +109,21 @@ def _rehearsals_of(server: str) -> str:
     return rf"tests/rehearsal/.*{server}"
 
 
+def _rows_of_package(part: str, only: str = "") -> tuple[Row, ...]:
+    """Return the rows of the Go or Rust package. ``only`` is a lookahead that selects its tests."""
+    packages, examples = f"^{only}tests/servers/packages/", f"^{only}tests/servers/examples/"
+    installs = "starter|backup_test|failing_servers|from_a_repository"
+    return (
+        Row(part, f"{examples}test_({installs})", 0.65, by_test),
+        Row(part, f"{packages}test_(limits|partitions)", 0.8),
+        Row(part, f"{examples}test_rehearsal", 0.65),
+        Row(part, f"{examples}test_(faulty_snapshots|hashicorp|openraft|raft_check)", 0.5),
+        Row(part, f"{packages}test_(clients|crashes|release)", 0.5),
+        Row(part, examples, 0.35, together),
+        Row(part, packages, 0.25),
+    )
+
+
 UNIT = (
     # The longest jobs come first, so that the cores finish at about the same time.
     Row("unit", r"guard_tests/simulations/", BACKGROUND, together),
@@ -128,6 +143,7 @@ OTHERS = (
     Row("simulation", r"guard_tests/simulations/test_observing", BACKGROUND, together),
     Row("simulation", r"guard_tests/simulations/test_(bad_days|commands)", BACKGROUND, together),
     Row("simulation", r"guard_tests/simulations/test_(estimate|every_node|waiting)", BACKGROUND),
+    Row("simulation", r"/on_call/test_sweep.py::.*(of_every_fault|planted_bug)", BACKGROUND),
     Row("models", r"^tests/domain/|guard_tests/(model_checks|workflows)/", BACKGROUND),
     Row(
         "models", r"^tests/(config/|probe/|usecases/|workflows/|report/test_)", BACKGROUND, together
@@ -138,7 +154,7 @@ OTHERS = (
         1,
         by_test,
     ),
-    Row("etcd-clients", r"^tests/etcd_clients/|::test_a_snapshot_from_a_newer_etcd_is_ref", 0.65),
+    Row("etcd-clients", r"^tests/etcd_clients/", 0.65),
     Row("build", r"^tests/images/test_(commit_to_deployment|three_commands)", 1, by_test),
     Row("build", r"^tests/images/", 1),
     Row(
@@ -167,10 +183,8 @@ OTHERS = (
     Row("mongodb", _rehearsals_of("mongodb"), 2, by_test),
     Row("hazelcast", _rehearsals_of("hazelcast"), 1, by_test),
     Row("keycloak", _rehearsals_of("keycloak"), 2, by_test),
-    Row("rust", r"^tests/servers/packages/.*[\[-]rust[]-]", 1),
-    Row("go", r"^tests/servers/packages/", 1),
-    Row("rust", r"^tests/servers/examples/.*openraft", 1),
-    Row("go", r"^tests/servers/examples/", 0.65),
+    *_rows_of_package("rust", only=r"(?=.*(openraft|[\[-]rust[]-]))"),
+    *_rows_of_package("go"),
     Row("snaketron", r"^tests/rehearsal/snaketron/test_snaketron_rehearsal", 2, by_test),
     Row("snaketron", r"^tests/servers/snaketron/|/snaketron/test_(database|players)", 0.5),
     Row("rolling", r"^tests/rehearsal/accounts/test_restricted_account", 1),
@@ -205,9 +219,20 @@ OTHERS = (
         r"|security)\.py",
         0.65,
     ),
-    Row("etcd", r"^tests/(launcher/|servers/(etcd/|test_contract))", 0.5),
-    Row("etcd", r"^tests/rehearsal/.*test_(load|members_api|observer|peer_relay)\.py", 0.5),
-    Row("etcd", r"^tests/rehearsal/test_plain_container", 0.5),
+    Row("older-releases", r"^tests/launcher/.*(\[3\.[56]|from_a_newer_etcd)", 0.5, together),
+    Row("etcd", r"^tests/launcher/(test_(fuzz|limits)|.*/test_(faults|sweep))", 0.8, together),
+    Row("etcd", r"^tests/launcher/restore/on_call/", 0.2),
+    Row("etcd", r"^tests/launcher/restore/", 0.35),
+    Row("etcd", r"^tests/launcher/test_[a-r]", 0.35, together),
+    Row("etcd", r"^tests/launcher/", 0.35, together),
+    Row("etcd", r"^tests/servers/etcd/", 0.35, together),
+    Row("etcd", r"^tests/servers/test_contract", 0.35),
+    Row(
+        "etcd",
+        r"^tests/rehearsal/.*test_(load|members_api|observer|peer_relay|plain_container)\.py",
+        0.5,
+        together,
+    ),
     Row("aws", r"^tests/cli/action/test_releases", 0.5),
     Row("packages", r"^tests/wheels/", 1, together),
     Row("packages", r"tests/(infra|cli|parts|report/web)/|/test_(starters|synthesis|toy)\.py", 1),
