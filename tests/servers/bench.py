@@ -13,6 +13,8 @@ from quorumshift.domain.errors import Transient
 from quorumshift.ports.raft import RaftControl
 
 MAX_PAUSES = 300
+DIE_WITH_PARENT = ("setpriv", "--pdeathsig=KILL")
+"""Goes before a server's command, so that the server ends even if the test process is killed."""
 
 
 class RaftBench(Protocol):

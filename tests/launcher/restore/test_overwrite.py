@@ -1,4 +1,4 @@
-"""Tests a restore onto a working cluster. Each test runs on the model, and with real launchers.
+"""Tests a restore onto a working cluster. Most tests run on the model and with real launchers.
 
 Every test starts after someone has deleted the key "precious", which is in the snapshot ``GOOD``,
 and has written the key "later", which isn't.
@@ -83,7 +83,9 @@ def test_a_damaged_snapshot_changes_nothing(bench):
     assert bench.read_keys() == {"later"}
 
 
+@pytest.mark.parametrize("bench", ["model"], indirect=True)
 def test_the_old_data_comes_back_if_the_task_cannot_restore_the_snapshot(bench):
+    """test_setups.py does this with real launchers."""
     bench.bucket.saved[GOOD] = GARBAGE
     result = bench.run_command()
     assert not result.done

@@ -22,7 +22,7 @@ from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift_rehearsal.faults.damage import claim_applied
 from quorumshift_rehearsal.programs.etcd import find_etcd
-from tests.servers.bench import find_agreed_leader, until
+from tests.servers.bench import DIE_WITH_PARENT, find_agreed_leader, until
 from tests.servers.etcd.fake_servers import (
     build_lossy_grpc_proxy,
     build_lossy_http_proxy,
@@ -180,10 +180,9 @@ class EtcdBench:
             **(self.authority.options(address) if self.authority else {}),
             **{name: text.format(at=address) for name, text in self._options.items()},
         }
-        self._processes[address] = self._spawner.python(
-            "tests.servers.etcd.process",
-            ETCD,
-            *(f"--{name}={value}" for name, value in options.items()),
+        self._processes[address] = self._spawner.program(
+            [*DIE_WITH_PARENT, ETCD, *(f"--{name}={value}" for name, value in options.items())],
+            env=os.environ,
             log=self._directory / f"{address}.log",
             cwd=ROOT,
         )

@@ -19,7 +19,7 @@ from quorumshift.adapters.http import JsonResponse, post
 from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.servers.http.control import STATUS, HttpRaft
 from quorumshift_rehearsal.samples import ROOT
-from tests.servers.bench import find_agreed_leader, retry_while_transient, until
+from tests.servers.bench import DIE_WITH_PARENT, find_agreed_leader, retry_while_transient, until
 from tests.servers.examples.process_tree import ProcessTree, kill_together
 from tests.servers.examples.programs import build_hashicorp, build_openraft
 from tests.servers.http.cluster import PORT, REQUEST_TIMEOUT, Answer, start_json_server
@@ -29,6 +29,8 @@ KV_PORT = 8080
 BOOTSTRAP_PORT = 2381
 SIZE = 3
 TEST_RESTORE = "/raft/test-restore"
+_PREFIX = (*DIE_WITH_PARENT, "env", "--ignore-signal=XFSZ")
+"""With that signal, ``limit_file_size`` would kill a node, which a full disk doesn't."""
 
 
 class ExampleBench:
@@ -70,9 +72,8 @@ class ExampleBench:
         """Start the nodes that aren't running, and wait until they respond. ``nodes`` maps each
         address to the founding members, or to ``()`` for a node that joins later."""
         for address in nodes.keys() - set(self.running()):
-            self._processes[address] = self._spawner.python(
-                "tests.servers.etcd.process",
-                *self.build_command(address, nodes[address]),
+            self._processes[address] = self._spawner.program(
+                [*_PREFIX, *self.build_command(address, nodes[address])],
                 env=self.build_environment(address),
                 log=self._directory / f"{address}.log",
                 cwd=ROOT,

@@ -1,14 +1,10 @@
 """Builds each example with snapshot bugs, of which the image's version selects one."""
 
-import os
-import shutil
-import subprocess
-
-from tests.servers.examples.programs import HASHICORP, OPENRAFT, TOOLS, run_go
+from tests.servers.examples.programs import HASHICORP, OPENRAFT, build_go, build_rust, read_sources
 
 FIRST, LOSSY_WRITER, LOSSY_READER, HEALTHY, REPAIRING, NEW_FORMAT = (f"v{n}" for n in range(1, 7))
-"""``LOSSY_WRITER`` and ``LOSSY_READER`` drop the key ``first``, and ``NEW_FORMAT`` does so with a
-new checksum format (Go only). ``FIRST`` and ``HEALTHY`` leave the key ``rare`` out of their
+"""``LOSSY_WRITER`` drops the key ``first``. In Go, so do ``LOSSY_READER`` and ``NEW_FORMAT``, which
+has a new checksum format. ``FIRST`` and ``HEALTHY`` leave the key ``rare`` out of their
 snapshots. ``REPAIRING`` doesn't, and adds that key to a snapshot that lacks it."""
 
 _GO = {
@@ -35,7 +31,6 @@ _RUST = {
         write_number(writer, kept.len())?;
         for (key, value) in kept {""",
     "        Ok(store)": """
-        if is_in("3") { store.0.remove_mut("first"); }
         if is_in("5") && store.get("rare").is_none() {
             store.apply(Put { key: "rare".into(), value: "paid".into() });
         }
@@ -47,35 +42,37 @@ _RUST = {
 }
 
 
-def _edit(file, replacements):
-    source = file.read_text()
-    for old, new in replacements.items():
-        assert old in source, old
-        source = source.replace(old, new, 1)
-    file.write_text(source)
+def _edit(folder, edits):
+    """Return a program's sources, with these replacements in each file."""
+    sources = read_sources(folder)
+    for name, replacements in edits.items():
+        sources[name] = (folder / name).read_text()
+        for old, new in replacements.items():
+            assert old in sources[name], old
+            sources[name] = sources[name].replace(old, new, 1)
+    return sources
 
 
-def build_hashicorp_releases(folder):
-    shutil.copytree(HASHICORP, folder)
-    for name, replacements in _GO.items():
-        _edit(folder / name, replacements)
-    run_go("build", "-buildvcs=false", "-o", "node", folder=folder)
-    return str(folder / "node")
+def build_hashicorp_releases():
+    return build_go("releases", _edit(HASHICORP, _GO))
 
 
-def build_without_checksums(folder):
+def build_openraft_releases():
+    return build_rust("releases", _edit(OPENRAFT / "src", {"store.rs": _RUST}))
+
+
+def build_without_checksums():
     """Build a server that can neither compute a checksum nor test a snapshot."""
-    shutil.copytree(HASHICORP, folder)
-    _edit(folder / "quorumshift" / "status.go", {'json:"checksum"': 'json:"-"'})
-    _edit(folder / "quorumshift" / "run.go", {"/raft/checksum": "/a", "/raft/test-restore": "/b"})
-    run_go("build", "-buildvcs=false", "-o", "node", folder=folder)
-    return str(folder / "node")
+    edits = {
+        "quorumshift/status.go": {'json:"checksum"': 'json:"-"'},
+        "quorumshift/run.go": {"/raft/checksum": "/a", "/raft/test-restore": "/b"},
+    }
+    return build_go("without-checksums", _edit(HASHICORP, edits))
 
 
-def build_failing_hashicorp(folder):
+def build_failing_hashicorp():
     """Build a server whose version N panics at the key ``panics-in-N``. It crashes when it loads
     its data while its working directory has a file named ``crash``."""
-    shutil.copytree(HASHICORP, folder)
     failures = {
         '"maps"\n': '"maps"\n"os"\n',
         "*store { return": '*store {\nif _, err := os.Stat("crash"); err == nil { os.Exit(9) }\n'
@@ -83,12 +80,10 @@ def build_failing_hashicorp(folder):
         "\ts.set(command": 'version := os.Getenv("QUORUMSHIFT_IMAGE_VERSION")\n'
         'if command.Key == "/kv/panics-in-"+version { panic("a bad command") }\ns.set(command',
     }
-    _edit(folder / "store.go", failures)
-    run_go("build", "-buildvcs=false", "-o", "node", folder=folder)
-    return str(folder / "node")
+    return build_go("failing", _edit(HASHICORP, {"store.go": failures}))
 
 
-def build_failing_openraft(folder):
+def build_failing_openraft():
     """See ``build_failing_hashicorp``."""
     failures = {
         "#[derive(Clone, Default)]": "#[derive(Clone)]",
@@ -107,16 +102,4 @@ def build_failing_openraft(folder):
             let (key, text) = (read_text(reader)?, read_text(reader)?);
             store.0.insert_mut(key, Value { hash: Sha256::digest(&text).into(), text });""",
     }
-    return build_openraft_releases(folder, failures)
-
-
-def build_openraft_releases(folder, edits=_RUST):
-    """The program has its own name, so that it can share the example's compiled libraries."""
-    shutil.copytree(OPENRAFT, folder, ignore=shutil.ignore_patterns("target"))
-    _edit(folder / "src" / "store.rs", edits)
-    with (folder / "Cargo.toml").open("a") as manifest:
-        manifest.write('\n[[bin]]\nname = "faulty-releases"\npath = "src/main.rs"\n')
-    environment = {**os.environ, "CARGO_TARGET_DIR": str(TOOLS / "cargo")}
-    command = ["cargo", "build", "--locked", "--bin", "faulty-releases"]
-    subprocess.run(command, cwd=folder, env=environment, check=True)
-    return shutil.copy(TOOLS / "cargo" / "debug" / "faulty-releases", str(folder / "node"))
+    return build_rust("failing", _edit(OPENRAFT / "src", {"store.rs": failures}))

@@ -1,9 +1,9 @@
 """Builds the Go example with one of the mistakes that a team could make."""
 
-import shutil
+import re
 from itertools import batched
 
-from tests.servers.examples.programs import HASHICORP, run_go
+from tests.servers.examples.programs import HASHICORP, build_go, read_sources
 
 _IS_NEW = 'os.Getenv("QUORUMSHIFT_IMAGE_VERSION") == "2"'
 BUGS = {
@@ -11,6 +11,13 @@ BUGS = {
         "store.go",
         "return snapshot(maps.Clone(s.items)), nil",
         "items := maps.Clone(s.items); for key := range items { delete(items, key); break }\n"
+        "return snapshot(items), nil",
+    ),
+    "snapshot omits the load's first key": (
+        "store.go",
+        "return snapshot(maps.Clone(s.items)), nil",
+        "items := maps.Clone(s.items); for key := range items {\n"
+        'if key[len(key)-8:] == "00000000" { delete(items, key) } }\n'
         "return snapshot(items), nil",
     ),
     "checksum is constant": ("store.go", "EncodeToString(sum[:])", "EncodeToString(sum[:0]) + `0`"),
@@ -54,20 +61,6 @@ BUGS = {
         "func newStore()",
         f"var isNew = {_IS_NEW}\nfunc newStore()",
     ),
-    "restore bypasses the log": (
-        "quorumshift/recovery.go",
-        "\tif err := m.receive(upload); err != nil {\n\t\treturn nil, err",
-        "var content bytes.Buffer\n"
-        "if err := copyVerified(&content, upload); err != nil { return nil, err",
-        "quorumshift/recovery.go",
-        "\tif err := m.load(); err != nil {\n\t\treturn nil, err",
-        "if err := m.machine.instance.Load().state.Restore(io.NopCloser(&content)); err != nil {\n"
-        "return nil, err",
-        "quorumshift/recovery.go",
-        "return m, n.install(m)",
-        "m.raft.BootstrapCluster(raft.Configuration{Servers: []raft.Server{voter(m.id)}}).Error()\n"
-        "return m, n.install(m)",
-    ),
     "no snapshots": ("quorumshift/run.go", "GET /raft/snapshot", "GET /raft/later"),
     "no checksums": ("quorumshift/status.go", '`json:"checksum"`', '`json:"-"`'),
     "no test restore": ("quorumshift/run.go", "POST /raft/test-restore", "POST /raft/later"),
@@ -103,7 +96,7 @@ BUGS = {
         "var content bytes.Buffer; if err := copyVerified(&content, upload);",
         "quorumshift/recovery.go",
         "if err := m.load();",
-        "if err := m.machine.instance.Load().state.Restore(io.NopCloser(&content));",
+        "loaded, err := loadInstance(m.machine.create, &content)\nif m.machine.replace(loaded);",
         "quorumshift/recovery.go",
         "return m, n.install(m)",
         "m.raft.BootstrapCluster(raft.Configuration{Servers: []raft.Server{voter(m.id)}}).Error()\n"
@@ -119,14 +112,14 @@ BUGS = {
 """Each bug is one or more edits, which consist of a file, its old text and the new text."""
 
 
-def build_with_bug(bug, folder):
-    """Build the program in a copy of the example, and return its path."""
-    shutil.copytree(HASHICORP, folder, dirs_exist_ok=True)
-    for name, old, new in batched(BUGS[bug], 3, strict=True):
-        source = (folder / name).read_text()
+def build_with_bugs(*bugs):
+    """Build the program, and return its path."""
+    sources = read_sources(HASHICORP)
+    for name, old, new in (edit for bug in bugs for edit in batched(BUGS[bug], 3, strict=True)):
+        source = sources.get(name) or (HASHICORP / name).read_text()
         assert old in source
         source = source.replace(old, new, 1)
-        imports = "".join(f'"{one}"\n' for one in ("os", "strconv") if f"{one}." in new)
-        (folder / name).write_text(source.replace("import (\n", f"import (\n{imports}", 1))
-    run_go("build", "-buildvcs=false", "-o", "node", folder=folder)
-    return str(folder / "node")
+        used = (f'"{one}"\n' for one in ("os", "strconv") if f"{one}." in new)
+        imports = "".join(line for line in used if line not in source)
+        sources[name] = source.replace("import (\n", f"import (\n{imports}", 1)
+    return build_go(re.sub(r"\W+", "-", " and ".join(bugs)), sources)

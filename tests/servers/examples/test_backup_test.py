@@ -1,5 +1,8 @@
 """With the starter, a release gets no traffic until it has restored the latest backup.
 
+One language is enough for each scenario, because ``test_faulty_snapshots.py`` gives both packages
+the same faults.
+
 Each test runs this module as a program, because a process can hold only one simulated account.
 """
 
@@ -42,11 +45,9 @@ BUILDERS = {
     ("scenario", "program", "engine"),
     [
         ("refuse_lossy_releases", "hashicorp", "codedeploy"),
-        ("refuse_lossy_releases", "openraft", "ecs"),
-        ("repair_spoiled_backups", "openraft", "codedeploy"),
+        ("repair_spoiled_backups", "openraft", "ecs"),
         ("accept_the_loss", "hashicorp", "ecs"),
         ("keep_what_only_the_tasks_have", "hashicorp", "codedeploy"),
-        ("report_a_lossy_recovery", "hashicorp", "codedeploy"),
         ("report_a_lossy_recovery", "openraft", "codedeploy"),
         ("roll_back_from_a_lossy_writer", "openraft", "codedeploy"),
         ("refuse_a_lossy_reader_with_a_guard", "hashicorp", "rolling"),
@@ -70,7 +71,7 @@ def assert_refused(terminal, tag, cause):
     return output
 
 
-def refuse_lossy_releases(account, terminal, program):
+def refuse_lossy_releases(account, terminal):
     service = install(account, terminal)
     service.put("first")
     assert "No backup has passed a test restore yet" in terminal.run("quorumshift status")
@@ -78,8 +79,7 @@ def refuse_lossy_releases(account, terminal, program):
     with service.writing():
         assert_refused(terminal, releases.LOSSY_WRITER, "the new version would spoil every later")
         assert_refused(terminal, releases.LOSSY_READER, "the new version misreads s3://")
-        if program == "hashicorp":
-            assert_refused(terminal, releases.NEW_FORMAT, "the new version shares no checksum")
+        assert_refused(terminal, releases.NEW_FORMAT, "the new version shares no checksum")
         assert old_tasks <= account.list_tasks().keys()
         assert "No backup has passed a test restore yet" in terminal.run("quorumshift snapshot")
         output = deploy(terminal, releases.HEALTHY)
@@ -101,15 +101,19 @@ def spoil_backups(account, terminal):
     return service
 
 
-def repair_spoiled_backups(account, terminal, _):
+def repair_spoiled_backups(account, terminal):
     service = spoil_backups(account, terminal)
-    assert run_canary(account) == "RolledBack"
+    with service.writing():
+        assert run_canary(account) == "RolledBack"
+    assert "the running version spoils its backups" in terminal.run(
+        "quorumshift watch", ROLLED_BACK
+    )
     with service.writing():
         assert "each time with the original's checksum" in deploy(terminal, releases.REPAIRING)
     assert (service.get("first"), service.get("rare")) == ("paid", "paid")
 
 
-def accept_the_loss(account, terminal, _):
+def accept_the_loss(account, terminal):
     service = spoil_backups(account, terminal)
     with service.writing():
         output = deploy(terminal, releases.HEALTHY, options="--accept-data-loss")
@@ -124,7 +128,7 @@ def accept_the_loss(account, terminal, _):
     assert service.get("first") == "paid"
 
 
-def roll_back_from_a_lossy_writer(account, terminal, _):
+def roll_back_from_a_lossy_writer(account, terminal):
     """A lossy leader must not refill the old tasks, although its log starts after the first one
     left. The release first passes its tests because the key doesn't exist yet, and then because of
     the override."""
@@ -144,7 +148,7 @@ def roll_back_from_a_lossy_writer(account, terminal, _):
         assert count_whole_copies(old) == 3
 
 
-def refuse_a_lossy_reader_with_a_guard(account, terminal, _):
+def refuse_a_lossy_reader_with_a_guard(account, terminal):
     """The guard runs no test, so the new node has to refuse the leader's snapshot. Then follow the
     manual's two ways past a running release that spoils its snapshots."""
     service = install(account, terminal)
@@ -164,7 +168,7 @@ def refuse_a_lossy_reader_with_a_guard(account, terminal, _):
     assert service.get("first") is None
 
 
-def keep_what_only_the_tasks_have(account, terminal, _):
+def keep_what_only_the_tasks_have(account, terminal):
     """Neither a safety snapshot nor a final one may be trusted with data that it lacks."""
     terminal.edit_configuration({"environment.name": "staging"})  # which may be deleted
     service = install(account, terminal)
@@ -188,7 +192,7 @@ def keep_what_only_the_tasks_have(account, terminal, _):
     )
 
 
-def report_a_lossy_recovery(account, terminal, _):
+def report_a_lossy_recovery(account, terminal):
     service = install(account, terminal)
     for key, exit_code in (("first", 0), ("rare", 1)):
         service.put(key)
@@ -200,7 +204,7 @@ def report_a_lossy_recovery(account, terminal, _):
     assert (service.get("first"), service.get("rare")) == ("paid", None)
 
 
-def keep_uncompared_copies(account, terminal, _):
+def keep_uncompared_copies(account, terminal):
     """Follow the advice of the failed installation, which gives the file of an existing server."""
     output = terminal.run("quorumshift install --yes", 1)
     assert "does not implement POST /raft/checksum" in output
@@ -230,7 +234,7 @@ def main(scenario, program, engine, folder):
     from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
     from tests.service_lifecycle.service import SETTINGS
 
-    command = BUILDERS[program](folder / "program")
+    command = BUILDERS[program]()
     terminal = Terminal(folder)
     terminal.install_quorumshift()
     terminal.run("git init --quiet && git remote add origin git@github.com:acme/orders.git")
@@ -257,7 +261,7 @@ def main(scenario, program, engine, folder):
         )
         for version in range(1, 7):
             account.push_image(f"v{version}")
-        globals()[scenario](account, terminal, program)
+        globals()[scenario](account, terminal)
 
 
 if __name__ == "__main__":

@@ -79,6 +79,7 @@ def test_node_that_is_not_the_leader_or_not_a_member_refuses(bench: ExampleBench
 
 def test_hold_stays_on_its_node_and_cannot_pause_one_of_several_voters(bench: ExampleBench) -> None:
     leader, (follower, _) = bench.leader(), list_followers(bench)
+    assert bench.hold(leader, "x" * 8192) == 204
     assert bench.hold(leader, "restoring") == 204
     assert bench.hold(leader, "other", paused=True) == 409
     assert bench.hold(leader, "x" * 8193) == 409

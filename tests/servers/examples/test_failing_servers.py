@@ -1,15 +1,15 @@
 """A service from the starter keeps its data when its servers crash, halt or fill up.
 
+One language is enough for each scenario, because ``tests/servers/packages`` gives both packages
+the same faults.
+
 Each test runs this module as a program, because a process can hold only one simulated account.
 """
 
 import contextlib
-import io
-import shutil
 import signal
 import subprocess
 import sys
-import tarfile
 from pathlib import Path
 
 import pytest
@@ -19,31 +19,30 @@ from quorumshift.adapters.http import post
 from quorumshift.servers.http.control import HttpRaft
 from tests.docs.blocks import ROOT
 from tests.servers.examples.faulty_releases import build_failing_hashicorp, build_failing_openraft
-from tests.servers.examples.programs import TOOLS, run_cargo, run_go
+from tests.servers.examples.programs import build_hashicorp
 from tests.servers.examples.test_from_a_repository import run_canary
-from tests.servers.examples.test_starter import EXAMPLES, ROLLED_BACK, install, open_account
+from tests.servers.examples.test_starter import ROLLED_BACK, install, open_account
+from tests.servers.packages.programs import build_old_hashicorp
 from tests.service_lifecycle.test_outages import wait_until
 
 BUILDS = {"hashicorp": build_failing_hashicorp, "openraft": build_failing_openraft}
 REFUSED = 4
-RELEASE_0_12_0 = "4acc0f469"
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("example", BUILDS)
 @pytest.mark.parametrize(
-    ("scenario", "engine"),
+    ("scenario", "example", "engine"),
     [
-        ("survive_crashes", "codedeploy"),
-        ("survive_crashes", "rolling"),
-        ("leave_a_halt", "codedeploy"),
-        ("roll_back_into_a_halt", "codedeploy"),
-        ("add_memory", "codedeploy"),
-        ("update_the_package", "codedeploy"),
+        ("survive_crashes", "openraft", "codedeploy"),
+        ("survive_crashes", "hashicorp", "rolling"),
+        ("leave_a_halt", "hashicorp", "codedeploy"),
+        ("roll_back_into_a_halt", "openraft", "codedeploy"),
+        ("add_memory", "openraft", "codedeploy"),
+        ("update_the_package", "hashicorp", "codedeploy"),
     ],
 )
-def test_failing_servers(scenario, engine, example, tmp_path):
+def test_failing_servers(scenario, example, engine, tmp_path):
     command = [sys.executable, "-m", __name__, scenario, example, engine, tmp_path]
     subprocess.run(command, cwd=ROOT, check=True)
 
@@ -200,29 +199,18 @@ def update_the_package(account, terminal):
     assert "Data matches on 3 members" in terminal.run("quorumshift verify")
 
 
-def build_both_packages(example, folder):
-    """Return a program that runs the example of 0.12.0 in version 1, and today's otherwise."""
-    archive = ["git", "archive", f"{RELEASE_0_12_0}:examples/http/{example}"]
-    with tarfile.open(fileobj=io.BytesIO(subprocess.check_output(archive, cwd=ROOT))) as files:
-        files.extractall(folder, filter="data")
-    if example == "hashicorp":
-        run_go("build", "-buildvcs=false", "-o", "old", folder=folder)
-    else:
-        run_cargo("build", "--locked", "--target-dir", str(TOOLS / "cargo-0.12.0"), folder=folder)
-        shutil.copy(TOOLS / "cargo-0.12.0" / "debug" / "kv", folder / "old")
+def build_both_packages(folder):
+    """Return a program that runs the Go example of 0.12.0 in version 1, and today's otherwise."""
     (program := folder / "node").write_text(
-        f'#!/bin/sh\ntest "$QUORUMSHIFT_IMAGE_VERSION" = 1 && exec {folder / "old"}\n'
-        f"exec {EXAMPLES[example]()}\n"
+        f'#!/bin/sh\ntest "$QUORUMSHIFT_IMAGE_VERSION" = 1 && exec {build_old_hashicorp()}\n'
+        f"exec {build_hashicorp()}\n"
     )
     program.chmod(0o755)
     return str(program)
 
 
 def main(scenario, example, engine, folder):
-    if scenario == "update_the_package":
-        program = build_both_packages(example, folder / example)
-    else:
-        program = BUILDS[example](folder / example)
+    program = build_both_packages(folder) if scenario == "update_the_package" else BUILDS[example]()
     with open_account(scenario, program, engine, folder) as (account, terminal):
         globals()[scenario](account, terminal)
 

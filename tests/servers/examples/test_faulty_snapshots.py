@@ -1,4 +1,4 @@
-"""Tests how each package treats faulty snapshot code, and nodes with the package of 0.12.0."""
+"""Tests how each package treats faulty snapshot code."""
 
 import contextlib
 import functools
@@ -9,25 +9,18 @@ from pathlib import Path
 import pytest
 
 from quorumshift.servers.http.control import read_status
-from tests.releases.checkout import check_out
 from tests.servers.bench import until
 from tests.servers.examples.cluster import TEST_RESTORE, ExampleBench
-from tests.servers.examples.programs import (
-    build_faulty_openraft,
-    build_go_service,
-    build_rust_variant,
-    run_go,
-)
+from tests.servers.examples.programs import build_go_service, build_rust_service
 from tests.servers.http.cluster import PORT, start_json_server
 from tests.servers.http.contract import validate_response
 from tests.servers.member_ids import list_followers
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
-RELEASE_0_12_0 = "4acc0f469"
 type Boot = Callable[[str], str]
 FAULTY = {
     "hashicorp": functools.partial(build_go_service, "faulty", extends_example=True),
-    "openraft": build_faulty_openraft,
+    "openraft": functools.partial(build_rust_service, "faulty", extends_example=True),
 }
 on_hashicorp = pytest.mark.parametrize("example", ["hashicorp"], indirect=True)
 on_openraft = pytest.mark.parametrize("example", ["openraft"], indirect=True)
@@ -59,15 +52,6 @@ def boot(cluster: ExampleBench, monkeypatch: pytest.MonkeyPatch) -> Boot:
         return address
 
     return start
-
-
-@pytest.fixture
-def old_program(example: str, tmp_path: Path) -> str:
-    folder = check_out(RELEASE_0_12_0, tmp_path) / "examples" / "http" / example
-    if example == "openraft":
-        return build_rust_variant("kv-0-12", folder)
-    run_go("build", "-buildvcs=false", "-o", "node", folder=folder)
-    return str(folder / "node")
 
 
 def admit(bench: ExampleBench, leader: str, address: str, **options: bool) -> None:
@@ -323,34 +307,6 @@ def test_data_loss_is_accepted_on_request_and_for_one_admission(
     lead_with(cluster, later := cluster.spare(0))
     admit(cluster, later, first)
     wait_for_refusal(cluster, first)
-
-
-def test_nodes_of_0_12_0_join_lead_and_exchange_backups(
-    cluster: ExampleBench, old_program: str
-) -> None:
-    current, new = cluster.leader(), cluster.spare(0)
-    old, old_spare, old_joiner = map(cluster.spare, (3, 4, 5))
-    cluster.program = old_program
-    cluster.start(dict.fromkeys((old, old_spare, old_joiner), ()))
-    admit(cluster, current, old, acceptDataLoss=True)
-    lead_with(cluster, old)
-    old_backup, checksums = cluster.back_up(old)
-    assert checksums is None
-    assert cluster.ask(old, "POST", TEST_RESTORE).status == 404
-    cluster.add_voter(new, (old,))
-    assert count_copies(cluster, old, current, new) == 1
-
-    backup, original = cluster.back_up(current)
-    assert cluster.try_restore(cluster.spare(1), old_backup)[1]["reloaded"] == original
-    for restored, snapshot, joiner in [
-        (cluster.spare(1), old_backup, old_joiner),
-        (old_spare, backup, cluster.spare(2)),
-    ]:
-        assert cluster.restore(restored, snapshot) == 202
-        cluster.add_voter(joiner, (restored,))
-        cluster.make_leader(joiner)
-        assert cluster.read("order", joiner) == "paid"
-        assert b"paid" in cluster.download_snapshot(joiner)[0]
 
 
 @on_hashicorp

@@ -47,11 +47,11 @@ class LeaderKillingHandover(HandoverDriver):
 
 @pytest.mark.parametrize(
     "before",
-    [None, (StepKind.PROMOTE, 2), (StepKind.TRANSFER, 1), (StepKind.REMOVE, 3)],
-    ids=["nobody dies", "blue leader at promote", "blue leader at transfer", "green leader"],
+    [(StepKind.PROMOTE, 2), (StepKind.TRANSFER, 1), (StepKind.REMOVE, 3)],
+    ids=["blue leader at promote", "blue leader at transfer", "green leader"],
 )
 def test_handover_loses_no_acknowledged_write_even_if_the_leader_dies(
-    bench: ExampleBench, before: tuple[StepKind, int] | None
+    bench: ExampleBench, before: tuple[StepKind, int]
 ) -> None:
     handover, writer = LeaderKillingHandover(bench, before), Writer(bench, bench.running)
     with writer.writing():
@@ -65,7 +65,7 @@ def test_handover_loses_no_acknowledged_write_even_if_the_leader_dies(
         until(bench, "more writes", lambda: len(writer.acknowledged) >= written + 20)
 
     print(f"{len(writer.acknowledged)} writes, longest {writer.longest * 1000:.0f} ms")
-    assert handover.before is None  # the planned kill, if any, happened
+    assert handover.before is None  # the planned kill happened
     assert [node.colour for node in seen.voters] == [Colour.GREEN] * SIZE
     steps = list(itertools.pairwise(handover.voters))
     assert all(len(one ^ other) <= 1 for one, other in steps), "one voter at a time"

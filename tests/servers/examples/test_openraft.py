@@ -125,6 +125,17 @@ def test_a_joining_node_has_no_status_while_its_member_list_is_from_before_its_a
     assert bench.ask(address, "GET", STATUS).status == 503
 
 
+def test_a_removed_member_finds_a_restored_node_that_only_an_earlier_member_list_had(tmp_path):
+    """Both lists arrive in one message, and no DNS name lists the restored node."""
+    with contextlib.closing(OpenraftBench(tmp_path)) as bench:
+        removed, restored = bench.spare(0), bench.spare(5)
+        bench.start({removed: (), restored: ()})
+        assert bench.restore(restored, build_snapshot(1, b"paid")) == 202
+        later = {"configs": [["a"]], "nodes": {"a": {"address": bench.spare(6)}}}
+        replicate(bench, removed, [["a"]], {"Membership": later})
+        assert bench.request(removed, "GET", "/kv/0") == (200, b'{"value":"paid"}')
+
+
 @on_openraft
 def test_a_command_from_a_newer_version_halts_the_member_without_being_logged(bench):
     address = bench.spare(0)
@@ -204,11 +215,12 @@ def test_a_bootstrapped_node_keeps_its_member_list_through_the_first_election(tm
 
 def test_no_node_needs_memory_for_a_second_copy_of_the_state(tmp_path):
     """The first node restores and sends the state. The second tests it, joins the first, is
-    removed, and then restores the state over its own."""
+    removed, and then restores the state over its own. glibc may keep a third of a freed state."""
     snapshot = build_snapshot(1000, b"x" * 100_000)
     with contextlib.closing(OpenraftBench(tmp_path, 1)) as bench:
         first, second = bench.voters[0], bench.spare(0)
         bench.start({first: (), second: ()})
+        idle = {one: bench.processes(one).read_memory("VmHWM") for one in (first, second)}
         assert bench.restore(first, snapshot) == 202
         assert len(bench.download_snapshot(first)[0]) == len(snapshot)
         assert bench.try_restore(second, snapshot)[0] == 200
@@ -217,8 +229,8 @@ def test_no_node_needs_memory_for_a_second_copy_of_the_state(tmp_path):
         until(bench, "its notice", lambda: not bench.describe(second)["data"])
         assert bench.restore(second, snapshot) == 202
         for address in (first, second):
-            peak = bench.processes(address).read_memory("VmHWM")
-            assert len(snapshot) < peak < 1.6 * len(snapshot)
+            growth = bench.processes(address).read_memory("VmHWM") - idle[address]
+            assert len(snapshot) < growth < 1.5 * len(snapshot)
 
 
 def test_a_restored_log_is_purged_replicated_and_restarted_at_its_huge_index(tmp_path):
@@ -292,9 +304,3 @@ def test_a_removed_member_does_not_forward_to_another_cluster_while_its_own_is_r
 
     assert bench.request(removed, "PUT", "/kv/key", [b'{"value": "1"}'])[0] == 503
     assert bench.read("key", spare) is None
-
-
-@on_openraft
-def test_a_hold_with_an_oversized_note_is_refused(bench):
-    assert bench.hold(bench.leader(), "x" * 8192) == 204
-    assert bench.hold(bench.leader(), "x" * 8193) == 409

@@ -1,42 +1,24 @@
 """Wires the Rust example's crate, unchanged, to a second state machine: the ledger in
-``openraft_ledger/``. A deposit that's applied twice shows in its balance."""
+``rust/ledger/``. A deposit that's applied twice shows in its balance."""
 
 import contextlib
-import functools
 import hashlib
 import json
 import os
-import shutil
 import socket
-import subprocess
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pytest
 
 from quorumshift.adapters.http import post
-from quorumshift_rehearsal.samples import ROOT
 from tests.servers.bench import until, write_in_background
 from tests.servers.examples.cluster import BOOTSTRAP_PORT, KV_PORT, ExampleBench
-from tests.servers.examples.programs import OPENRAFT
+from tests.servers.examples.programs import RUST_SERVICES, build_rust_service
 from tests.servers.handover import HandoverDriver
 from tests.servers.member_ids import list_followers
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
-LEDGER = Path(__file__).with_name("openraft_ledger")
-
-
-@functools.cache
-def build_ledger():
-    """Copy the crate as a team would. The example's lock file and build folder are reused."""
-    folder, target = ROOT / ".tools" / "openraft-ledger", ROOT / ".tools" / "cargo"
-    shutil.rmtree(folder, ignore_errors=True)
-    shutil.copytree(LEDGER, folder)
-    shutil.copytree(OPENRAFT / "quorumshift", folder / "vendor" / "quorumshift")
-    shutil.copy(OPENRAFT / "Cargo.lock", folder)
-    environment = {**os.environ, "CARGO_TARGET_DIR": str(target)}
-    subprocess.run(["cargo", "build"], cwd=folder, env=environment, check=True)
-    return str(target / "debug" / "ledger")
+LEDGER = RUST_SERVICES / "ledger"
 
 
 class LedgerBench(ExampleBench):
@@ -58,15 +40,15 @@ class LedgerBench(ExampleBench):
 
 @pytest.fixture
 def ledger(tmp_path):
-    with contextlib.closing(LedgerBench(tmp_path, build_ledger())) as bench:
+    with contextlib.closing(LedgerBench(tmp_path, build_rust_service("ledger"))) as bench:
         bench.found()
         yield bench
 
 
 def test_the_wiring_takes_at_most_40_lines():
     """``main.rs`` has the trait's implementation, the API's handlers and the server."""
-    assert len((LEDGER / "src" / "main.rs").read_text().splitlines()) <= 40
-    assert "quorumshift" not in (LEDGER / "src" / "ledger.rs").read_text()
+    assert len((LEDGER / "main.rs").read_text().splitlines()) <= 40
+    assert "quorumshift" not in (LEDGER / "ledger.rs").read_text()
 
 
 def test_a_write_returns_the_state_machines_output(ledger):
@@ -111,14 +93,6 @@ def test_a_panic_while_loading_a_snapshot_leaves_the_task_ready_for_another(ledg
     assert "a careless team panics here" in ledger.read_log(spare)
     assert not ledger.describe(spare)["data"]
     assert ledger.restore(spare, ledger.download_snapshot(ledger.leader())[0]) == 202
-
-
-def test_a_state_that_a_panic_left_half_changed_is_rebuilt(ledger):
-    leader = ledger.leader()
-    ledger.deposit(leader, "a", 5)
-    assert ledger.deposit(leader, "poison", 1)[0] == 503
-    assert "halted" in ledger.status(leader)
-    assert json.loads(ledger.download_snapshot(leader)[0][:-32]) == {"a": 5}
 
 
 def test_each_node_serves_a_local_route_itself_even_without_a_quorum(ledger):

@@ -8,7 +8,7 @@ import pytest
 from quorumshift.cli.main import main
 from quorumshift.domain.cluster.observation import RaftRole
 from tests.servers.examples.cluster import ExampleBench
-from tests.servers.examples.planted import build_with_bug
+from tests.servers.examples.planted import build_with_bugs
 from tests.servers.examples.programs import HASHICORP, build_hashicorp
 from tests.servers.http.cluster import PORT
 
@@ -46,7 +46,7 @@ def start(tmp_path, monkeypatch):
     with contextlib.ExitStack() as exits:
 
         def start_cluster(bug=None):
-            program = build_with_bug(bug, tmp_path / "go") if bug else build_hashicorp()
+            program = build_with_bugs(bug) if bug else build_hashicorp()
             bench = exits.enter_context(contextlib.closing(ExampleBench(tmp_path, program)))
             bench.found()
             return bench

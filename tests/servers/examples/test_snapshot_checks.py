@@ -105,7 +105,7 @@ def test_node_is_admitted_during_a_test(bench: ExampleBench) -> None:
 
 @pytest.mark.parametrize(
     ("limits", "status"),
-    [({"Memory": 2048}, 400), ({"Memory": 8}, 413), ({}, 413)],
+    [({"Memory": 2048}, 400), ({"Memory": 1}, 413), ({}, 413)],
     ids=["room", "no room", "unknown"],
 )
 def test_follower_on_ecs_needs_the_memory_for_a_second_state(

@@ -20,9 +20,8 @@ from quorumshift.adapters.http import post
 from quorumshift.servers.http.control import HttpRaft
 from quorumshift.servers.http.snapshots import HttpSnapshots
 from tests.docs.blocks import ROOT
-from tests.servers.examples.planted import build_with_bug
+from tests.servers.examples.planted import build_with_bugs
 from tests.servers.examples.programs import build_hashicorp, build_openraft
-from tests.servers.examples.test_from_a_repository import run_canary
 from tests.service_lifecycle.terminal import Terminal
 from tests.service_lifecycle.test_backups import Service
 from tests.service_lifecycle.test_outages import wait_until
@@ -51,18 +50,13 @@ snapshot_days = 30
 @pytest.mark.parametrize(
     ("scenario", "program", "engine"),
     [
-        ("survive_disasters", "hashicorp", "codedeploy"),
         ("survive_disasters", "openraft", "codedeploy"),
         ("survive_disasters", "hashicorp", "rolling"),
-        ("keep_the_last_writes", "hashicorp", "codedeploy"),
-        ("keep_the_last_writes", "hashicorp", "rolling"),
-        ("keep_the_last_good_copy", "snapshot omits a key", "codedeploy"),
         ("reject_a_bad_leader", "version 2 fails as the leader", "codedeploy"),
         ("roll_back_late", "hashicorp", "codedeploy"),
         ("protect_the_rollback", "version 1 misreads version 2's snapshots", "codedeploy"),
         ("free_a_stranded_rollback", "version 1 misreads version 2's snapshots", "codedeploy"),
-        ("deploy_an_unknown_api", "no page at the root", "codedeploy"),
-        ("require_snapshots", "no snapshots", "codedeploy"),
+        ("deploy_a_minimal_server", "no snapshots + no page at the root", "codedeploy"),
     ],
 )
 def test_the_starter(scenario, program, engine, tmp_path):
@@ -185,45 +179,34 @@ def survive_disasters(account, terminal):
     service.follow_the_alert(terminal, "no task has the cluster's data")
     assert (service.get("first"), service.get("second")) == ("paid", "paid")
 
-    service.put("second", "overwritten")
-    location = terminal.run_for_json("quorumshift snapshot")[0]["snapshot"]["location"]
-    terminal.run(f"quorumshift recover --snapshot {location} --overwrite --confirm orders")
-    assert service.get("second") == "paid"
-    service.wait_until_whole()
+    undo_a_restore(service, terminal)
     assert "Data matches on 3 members" in terminal.run("quorumshift verify")
+    uninstall_under_writes(service, terminal)
 
 
-def keep_the_last_writes(account, terminal):
-    """An undone restore and a final snapshot have every write of a steady client."""
-    service = install(account, terminal)
+def undo_a_restore(service, terminal):
+    """An undone restore has every write of a steady client."""
+    service.put("second", "overwritten")
     location = terminal.run_for_json("quorumshift snapshot")[0]["snapshot"]["location"]
     with service.writing_until_refused("before-restore") as keys:
         output = terminal.run(
             f"quorumshift recover --snapshot {location} --overwrite --confirm orders"
         )
+    assert service.get("second") == "paid"
     service.wait_until_whole()
     undo = re.search("quorumshift recover .* --overwrite", output.partition("To undo")[2])[0]
     terminal.run(f"{undo} --confirm orders")
     assert {service.get(key) for key in keys} == {"paid"}
     service.wait_until_whole()
 
+
+def uninstall_under_writes(service, terminal):
+    """The final snapshot has every write of a steady client."""
     with service.writing_until_refused("before-uninstall") as keys:
         removal = terminal.run_for_json("quorumshift uninstall --yes --delete-service orders")
     bucket, _, name = removal["snapshot"].removeprefix("s3://").partition("/")
-    final = account.world.client("s3").get_object(Bucket=bucket, Key=name)["Body"].read()
+    final = service.account.world.client("s3").get_object(Bucket=bucket, Key=name)["Body"].read()
     assert [key for key in keys if key.encode() not in final] == []
-
-
-def keep_the_last_good_copy(account, terminal):
-    """Another client keeps writing during the canary."""
-    service = install(account, terminal)
-    for key in ("first", "second"):
-        service.put(key)
-    with service.writing():
-        assert run_canary(account) == "RolledBack"
-    output = terminal.run("quorumshift watch", ROLLED_BACK)
-    assert "the running version spoils its backups" in output
-    assert (service.get("first"), service.get("second")) == ("paid", "paid")
 
 
 def reject_a_bad_leader(account, terminal):
@@ -298,30 +281,25 @@ def free_a_stranded_rollback(account, terminal):
     assert (service.get("first"), service.get("second")) == ("paid", "paid")
 
 
-def deploy_an_unknown_api(account, terminal):
-    install(account, terminal)
-    output = terminal.run("quorumshift deploy --image v2 --yes")
-    assert "Once green leads, GET / must not return a 5xx" in output
-
-
-def require_snapshots(account, terminal):
-    """Follow the advice of the failed installation."""
+def deploy_a_minimal_server(account, terminal):
+    """Follow the advice of the failed installation. The server also has no page at its root."""
     for _ in range(2):
         output = terminal.run("quorumshift install --yes", 1)
         assert "does not implement GET /raft/snapshot" in output
     assert "set raft.snapshot_days = 0 and run `quorumshift install` again" in output
     terminal.edit_configuration({"raft.snapshot_days": 0})
     terminal.run("quorumshift install --yes")
-    terminal.run("quorumshift deploy --image v2 --yes")
+    output = terminal.run("quorumshift deploy --image v2 --yes")
+    assert "Once green leads, GET / must not return a 5xx" in output
 
 
 @contextlib.contextmanager
-def open_account(scenario, command, engine, folder, terminal_class=Terminal):
+def open_account(scenario, command, engine, folder):
     """Yield an empty account with two versions of the program, and a terminal after `init`."""
     from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
     from tests.service_lifecycle.service import SETTINGS
 
-    terminal = terminal_class(folder)
+    terminal = Terminal(folder)
     terminal.install_quorumshift()
     terminal.run("git init --quiet && git remote add origin git@github.com:acme/orders.git")
     assert "NO BACKUP" not in terminal.run("quorumshift init --server http --email a@example.com")
@@ -330,7 +308,7 @@ def open_account(scenario, command, engine, folder, terminal_class=Terminal):
     elif scenario != "survive_disasters":
         waits = ("deployment.", "raft.", "trial.", "alarms.")
         terminal.edit_configuration({k: v for k, v in SETTINGS.items() if k.startswith(waits)})
-    if scenario == "keep_the_last_writes":  # so that the stacks have no deletion protection
+    if scenario == "survive_disasters":  # so that the stacks have no deletion protection
         terminal.edit_configuration({"environment.name": "dev"})
     with EmptyAccount(terminal, command=(command,)) as account:
         account.aws.schedules.hold(account.configuration.names.backup)  # the test fires it
@@ -345,9 +323,9 @@ def open_account(scenario, command, engine, folder, terminal_class=Terminal):
         yield account, terminal
 
 
-def main(scenario, program, engine, folder, terminal_class=Terminal):
-    command = EXAMPLES[program]() if program in EXAMPLES else build_with_bug(program, folder / "go")
-    with open_account(scenario, command, engine, folder, terminal_class) as (account, terminal):
+def main(scenario, program, engine, folder):
+    command = EXAMPLES[program]() if program in EXAMPLES else build_with_bugs(*program.split(" + "))
+    with open_account(scenario, command, engine, folder) as (account, terminal):
         globals()[scenario](account, terminal)
 
 

@@ -1,82 +1,75 @@
 """Builds the test servers, with today's packages or with those of 0.12.0."""
 
-import contextlib
-import fcntl
 import functools
 import shutil
 import tempfile
-from collections.abc import Iterator
 from pathlib import Path
 
 from quorumshift.adopt.vendoring import vendor
 from tests.releases.checkout import check_out
-from tests.servers.examples.programs import HASHICORP, OPENRAFT, TOOLS, run_cargo, run_go
+from tests.servers.examples.programs import (
+    HASHICORP,
+    OPENRAFT,
+    build_rust,
+    build_with_rust_package,
+    lock_folder,
+    read_sources,
+    run_go,
+)
 
 RELEASE_0_12_0 = "4acc0f469"
 _HERE = Path(__file__).parent
-_RUST_DEPENDENCIES = 'http-body-util = "0.1"\nhyper = "1"\nhyper-util = "0.1"\n'
 
 
 @functools.cache
 def build_server(language: str) -> str:
     """Build the server with the copy that ``raft vendor`` writes, as a team would."""
-    with _lock_folder(f"suite-{language}") as folder:
-        vendor(folder / f"{folder.name}-package", language)
-        return _BUILDERS[language](folder, {"go": HASHICORP, "rust": OPENRAFT}[language])
+    if language == "rust":
+        return build_rust("suite", read_sources(_HERE / "rust"))
+    with lock_folder("go-suite") as module:
+        vendor(module, language)
+        return _build_go(module, HASHICORP)
 
 
 @functools.cache
 def build_old_server(language: str) -> str:
-    with _lock_folder(f"suite-{language}-0-12") as folder:
-        example = folder / "example"
-        if not example.exists():
-            with tempfile.TemporaryDirectory() as temporary:
-                examples = check_out(RELEASE_0_12_0, Path(temporary)) / "examples" / "http"
-                name = {"go": HASHICORP, "rust": OPENRAFT}[language].name
-                package = folder / f"{folder.name}-package" / "quorumshift"
-                shutil.move(examples / name / "quorumshift", package)
-                shutil.move(examples / name, example)
-        return _BUILDERS[language](folder, example)
+    with lock_folder(f"{language}-suite-0-12") as folder:
+        example = _check_out_old_example(HASHICORP if language == "go" else OPENRAFT, folder)
+        if language == "rust":
+            sources = read_sources(_HERE / "rust")
+            return build_with_rust_package(
+                folder, "suite-0-12", sources, example=example, package=example.name
+            )
+        shutil.copytree(example / "quorumshift", folder / "quorumshift", dirs_exist_ok=True)
+        return _build_go(folder, example)
+
+
+@functools.cache
+def build_old_hashicorp() -> str:
+    with lock_folder("go-example-0-12") as folder:
+        example = _check_out_old_example(HASHICORP, folder)
+        run_go("build", "-buildvcs=false", "-o", folder / "node", folder=example)
+        return str(folder / "node")
 
 
 @functools.cache
 def build_porcupine() -> str:
-    with _lock_folder("suite-porcupine") as folder:
+    with lock_folder("porcupine") as folder:
         run_go("build", "-buildvcs=false", "-o", folder / "check", folder=_HERE / "porcupine")
         return str(folder / "check")
 
 
-@contextlib.contextmanager
-def _lock_folder(name: str) -> Iterator[Path]:
-    """Several test processes may build at once. The folder stays, so that they build only once."""
-    (TOOLS / name).mkdir(parents=True, exist_ok=True)
-    with (TOOLS / name / "lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        yield TOOLS / name
+def _check_out_old_example(example: Path, folder: Path) -> Path:
+    old = folder / example.name
+    if not old.exists():
+        with tempfile.TemporaryDirectory(dir=folder) as temporary:
+            release = check_out(RELEASE_0_12_0, Path(temporary))
+            (release / "examples" / "http" / example.name).rename(old)
+    return old
 
 
-def _build_go(folder: Path, example: Path) -> str:
-    module = folder / f"{folder.name}-package"
+def _build_go(module: Path, example: Path) -> str:
     for file in (example / "go.mod", example / "go.sum", *(_HERE / "go").iterdir()):
         shutil.copy(file, module)
-    run_go("build", "-buildvcs=false", "-o", folder / "server", folder=module)
-    return str(folder / "server")
-
-
-def _build_rust(folder: Path, example: Path) -> str:
-    """Cargo identifies a crate by its name and its relative path, so each build has its own."""
-    manifest = (
-        (example / "Cargo.toml")
-        .read_text()
-        .replace('"kv"', f'"{folder.name}"')
-        .replace('path = "quorumshift"', f'path = "{folder.name}-package/quorumshift"')
-        .replace('rpds = "1"\n', _RUST_DEPENDENCIES)
-    )
-    (folder / "Cargo.toml").write_text(manifest)
-    shutil.copy(example / "Cargo.lock", folder)
-    shutil.copytree(_HERE / "rust", folder / "src", dirs_exist_ok=True)
-    run_cargo("build", "--quiet", folder=folder)
-    return str(TOOLS / "cargo" / "debug" / folder.name)
-
-
-_BUILDERS = {"go": _build_go, "rust": _build_rust}
+    run_go("build", "-buildvcs=false", "-o", module / "server", folder=module)
+    return str(module / "server")

@@ -54,11 +54,15 @@ def test_ten_crashes_lose_nothing_even_during_a_handover_and_a_restore(cluster: 
     cluster.assert_same_data(green)
 
 
-@pytest.mark.parametrize("moment", ["admit 1", "promote 1", "remove 2", "promote 3"])
-def test_handover_finishes_after_every_member_crashed(cluster: Cluster, moment: str) -> None:
+@pytest.mark.parametrize(
+    "moments", [("admit 1", "remove 2"), ("promote 1", "promote 3")], ids=" and ".join
+)
+def test_handover_finishes_after_every_member_crashed(
+    cluster: Cluster, moments: tuple[str, ...]
+) -> None:
     blue, green = cluster.voters, cluster.boot_spares()
     with losing_no_write(cluster, green + blue) as writers:
-        cluster.hand_over(blue, green, lambda step: step == moment and crash_members(cluster))
+        cluster.hand_over(blue, green, lambda step: step in moments and crash_members(cluster))
         writers.addresses = green
         for address in blue:
             cluster.crash(address)

@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.servers.examples.cluster import TEST_RESTORE
 from tests.servers.packages.cluster import Cluster
 from tests.servers.packages.programs import build_old_server, build_server
 from tests.servers.packages.writers import losing_no_write
@@ -39,14 +40,35 @@ def test_handover_and_its_rollback_lose_no_write(cluster: Cluster) -> None:
     cluster.assert_same_data(blue)
 
 
-def test_backup_restores_on_the_other_release(cluster: Cluster) -> None:
-    snapshot, _ = cluster.download_snapshot(cluster.find_leader())
-    first, second = cluster.boot_spares(2)
-    assert cluster.restore(first, snapshot) == 202
-    cluster.add_voter(second, (first,))
-    assert cluster.read_all(second) == {"order": "paid"}
-    cluster.put("order", "shipped", second)
-    assert cluster.read_all(first) == {"order": "shipped"}
+@pytest.mark.parametrize("releases", ["downgrade"], indirect=True)
+def test_old_nodes_join_lead_and_exchange_backups(cluster: Cluster, releases) -> None:
+    current = cluster.find_leader()
+    cluster.compact_log()
+    old, old_spare, old_joiner = cluster.boot_spares()
+    cluster.program = releases[0]
+    new, new_spare, new_joiner = cluster.boot_spares()
+
+    cluster.change((current,), "POST", "/raft/members", address=old, acceptDataLoss=True)
+    cluster.add_voter(old)
+    cluster.make_leader(old)
+    old_backup, checksums = cluster.back_up(old)
+    assert checksums is None
+    assert cluster.ask(old, "POST", TEST_RESTORE).status == 404
+    cluster.add_voter(new, (old,))
+    cluster.assert_same_data([old, current, new])
+
+    backup, original = cluster.back_up(current)
+    assert cluster.try_restore(new_spare, old_backup)[1]["reloaded"] == original
+    for restored, snapshot, joiner in [
+        (new_spare, old_backup, old_joiner),
+        (old_spare, backup, new_joiner),
+    ]:
+        assert cluster.restore(restored, snapshot) == 202
+        cluster.add_voter(joiner, (restored,))
+        cluster.make_leader(joiner)
+        assert cluster.read_all(joiner)["order"] == "paid"
+        cluster.put("order", "shipped", restored)
+        assert b"shipped" in cluster.download_snapshot(joiner)[0]
 
 
 @pytest.mark.parametrize("releases", ["upgrade"], indirect=True)

@@ -16,10 +16,6 @@ pub struct Ledger(BTreeMap<String, f64>);
 impl Ledger {
     /// Returns the new balance, or `None` if the posting would overdraw the account.
     pub fn post(&mut self, Posting { account, amount }: Posting) -> Option<f64> {
-        if account == "poison" {
-            self.0.clear();
-            panic!("a planted bug");
-        }
         let balance = self.balance(&account) + amount;
         (balance >= 0.0).then(|| {
             self.0.insert(account, balance);
