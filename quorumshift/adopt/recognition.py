@@ -13,7 +13,6 @@ from typing import NamedTuple
 
 from quorumshift import registry
 from quorumshift.adopt import presets
-from quorumshift.config.schema import load_extensions
 from quorumshift.domain.ecs.task_definitions import Container
 
 _SIDECAR_WORDS = re.compile(
@@ -109,9 +108,10 @@ def recognise_server(containers: Iterable[Container], *, include_presets: bool) 
 def _list_built_in_signs() -> tuple[_ServerSigns, ...]:
     """Return the signs of each built-in server kind that has no preset."""
     signs = []
-    for name, extension in load_extensions("raft").items():  # each server kind's configuration keys
+    for name in registry.list_servers():
         kind = registry.server_kind(name)
-        ports = (extension.defaults.get("raft.port"), extension.defaults.get("raft.peer_port"))
+        defaults = kind.own_keys.defaults
+        ports = (defaults.get("raft.port"), defaults.get("raft.peer_port"))
         if name not in presets.list_names():  # otherwise the preset lists the signs
             signs.append(_ServerSigns(name, kind.images, kind.variables, *ports))
     return tuple(signs)

@@ -26,7 +26,11 @@ def init(tmp_path, capsys):
 
 @pytest.mark.parametrize(
     ("options", "production", "staging"),
-    [("--server etcd", 250, 180), ("--server etcd --engine rolling", 220, 140), ("", 170, 100)],
+    [
+        ("--server etcd", 250, 180),
+        pytest.param("--server etcd --engine rolling", 220, 140, marks=pytest.mark.guard),
+        ("", 170, 100),
+    ],
 )
 def test_the_monthly_cost_estimate_depends_on_the_server_engine_and_environment(
     init, options, production, staging

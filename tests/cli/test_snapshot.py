@@ -27,6 +27,7 @@ def test_every_starter_that_creates_a_cluster_backs_it_up(tmp_path, server):
     assert explain_missing_backup(load(file), has_volumes=False) == ""
 
 
+@pytest.mark.guard
 def test_a_failed_first_snapshot_of_etcd_is_reported_without_failing_the_install(
     tmp_path, monkeypatch, capsys
 ):

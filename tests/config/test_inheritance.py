@@ -95,7 +95,12 @@ def test_splitting_a_file_does_not_change_what_the_stacks_store(tmp_path_factory
             "[service.environment]\nB = 2",
             "base.toml:7: service.environment.B must",
         ),
-        ('deployment.engine = "rolling"', "", "base.toml:5: load_balancer.plain_http has no"),
+        pytest.param(
+            'deployment.engine = "rolling"',
+            "",
+            "base.toml:5: load_balancer.plain_http has no",
+            marks=pytest.mark.guard,
+        ),
     ],
 )
 def test_an_error_names_the_file_and_line_of_the_value(own, base, expected):

@@ -90,6 +90,7 @@ def test_the_tables_and_defaults_of_a_new_server_kind_and_engine_reach_the_funct
     )
 
 
+@pytest.mark.guard
 def test_the_tables_of_a_new_server_kind_and_engine_are_in_the_reference_page():
     page = reference.render_configuration_page()
     assert (

@@ -18,6 +18,7 @@ def test_smallest_fargate_task_lists_its_three_memory_sizes():
         load(SAMPLES / "etcd.toml", {"service.cpu": 256, "service.memory": 1536})
 
 
+@pytest.mark.guard
 def test_declared_server_is_asked_for_only_one_subnet():
     with pytest.raises(InvalidConfiguration, match="must list at least one subnet"):
         load(SAMPLES / "declared.toml", {"adopt.private_subnets": []})

@@ -3,10 +3,13 @@
 import json
 from pathlib import Path
 
+import pytest
+
 from quorumshift.config import load
 from quorumshift.config.reading import as_stored, from_stored
 
 
+@pytest.mark.guard
 def test_unknown_keys_stored_by_a_later_release_are_ignored():
     stored = as_stored(load(Path(__file__).parents[1] / "releases/0.4.0/declared.toml"))
     tables = json.loads(stored)

@@ -60,7 +60,10 @@ PLACES = {
 """For each place that can have a health check, the configuration and account that use a path."""
 
 
-@pytest.mark.parametrize("place", PLACES)
+@pytest.mark.parametrize(
+    "place",
+    [pytest.param(name, marks=[pytest.mark.guard] * ("guarded" in name)) for name in PLACES],
+)
 def test_a_check_that_fails_when_the_database_is_full_is_a_risk_that_blocks_nothing(place):
     group = diagnose_voters(*PLACES[place](FAILS_WHEN_FULL))
     (failure,) = (check for check in group.checks if check.state is CheckState.FAIL)

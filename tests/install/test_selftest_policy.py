@@ -13,21 +13,26 @@ from quorumshift.selftest.names import RunNames
 from quorumshift.selftest.policy import build_selftest_policy
 from tests.install.policy_checks import PREFIX, allows, list_required_actions
 
-POLICY = build_selftest_policy(PREFIX)
+pytestmark = pytest.mark.guard  # the policy covers installing one
 
 
-def test_selftest_policy_fits_one_managed_policy_and_covers_its_commands():
-    assert count_policy_characters(POLICY) <= MAX_MANAGED_CHARACTERS
+@pytest.fixture(scope="module")
+def policy():
+    return build_selftest_policy(PREFIX)
+
+
+def test_selftest_policy_fits_one_managed_policy_and_covers_its_commands(policy):
+    assert count_policy_characters(policy) <= MAX_MANAGED_CHARACTERS
     actions = list_required_actions("selftest", "init", "install", "status", "unlock")
     # The self-test's guard has no build and no snapshots for `doctor` to check.
     actions -= {"codebuild:BatchGetProjects", "s3:GetBucketPublicAccessBlock"}
     # Nor does it need an ECR repository, or GitHub.
     actions -= {"ecr:CreateRepository", "ecr:TagResource", "iam:CreateOpenIDConnectProvider"}
-    assert [action for action in actions if not allows(POLICY, action)] == []
+    assert [action for action in actions if not allows(policy, action)] == []
 
 
-def test_every_action_exists_and_is_scoped_to_resources_only_if_iam_supports_it():
-    for statement in POLICY["Statement"]:
+def test_every_action_exists_and_is_scoped_to_resources_only_if_iam_supports_it(policy):
+    for statement in policy["Statement"]:
         for action in statement["Action"]:
             service, _, name = action.partition(":")
             privileges = get_service_prefix_data(service)["privileges"]
@@ -36,8 +41,8 @@ def test_every_action_exists_and_is_scoped_to_resources_only_if_iam_supports_it(
                 assert any(privileges[name]["resource_types"]), action
 
 
-def test_each_action_without_a_resource_type_is_granted_on_every_resource():
-    unrestricted = {"Statement": [one for one in POLICY["Statement"] if one["Resource"] == ["*"]]}
+def test_each_action_without_a_resource_type_is_granted_on_every_resource(policy):
+    unrestricted = {"Statement": [one for one in policy["Statement"] if one["Resource"] == ["*"]]}
     # Only the alarm probes publish a metric, and the self-test runs none of them.
     for action in list_required_actions("selftest", "probe") - {"cloudwatch:PutMetricData"}:
         service, _, name = action.partition(":")
@@ -69,6 +74,8 @@ def test_each_action_without_a_resource_type_is_granted_on_every_resource():
         ("s3:PutObject", "{}-guard-123456789012-us-east-1/template"),
     ],
 )
-def test_selftest_policy_allows_changes_only_to_resources_named_after_a_run(action, resource):
-    assert allows(POLICY, action, resource.format(RunNames.generate(quick=False).root))
-    assert not allows(POLICY, action, resource.format("main"))
+def test_selftest_policy_allows_changes_only_to_resources_named_after_a_run(
+    policy, action, resource
+):
+    assert allows(policy, action, resource.format(RunNames.generate(quick=False).root))
+    assert not allows(policy, action, resource.format("main"))

@@ -61,9 +61,17 @@ def test_the_rolling_cluster_has_no_load_balancer_and_sends_clients_to_the_launc
     ("options", "said"),
     [
         ("--engine rolling", "no template for --engine rolling (available: codedeploy and ecs)"),
-        ("--server nats --engine ecs", "no template for --engine ecs (available: rolling)"),
+        pytest.param(
+            "--server nats --engine ecs",
+            "no template for --engine ecs (available: rolling)",
+            marks=pytest.mark.guard,
+        ),
         ("--server etcd --host etcd.example.com", "--host would publish etcd's own API"),
-        ("--server rabbitmq --vpc vpc-0123abcd", "apply only to a new service"),
+        pytest.param(
+            "--server rabbitmq --vpc vpc-0123abcd",
+            "apply only to a new service",
+            marks=pytest.mark.guard,
+        ),
         ("--host https://example.com/a", "is not a hostname"),
         ("--vpc default", "is not a VPC's ID"),
         ("--environment stagign", "is neither production nor staging"),

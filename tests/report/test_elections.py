@@ -5,6 +5,8 @@ A voter's health is measured against the leader, so none counts as healthy then.
 
 from dataclasses import replace
 
+import pytest
+
 from quorumshift.domain.cluster.health import assess_health
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import Event, EventType
@@ -36,6 +38,7 @@ def test_the_timeline_does_not_count_healthy_voters_without_a_leader():
     assert line.startswith("voters b1, b2, b3; leader none, term 7; health unknown. ")
 
 
+@pytest.mark.guard
 def test_watch_does_not_count_healthy_voters_without_a_leader():
     replay = replay_recording("deployed", "VerifyRaft")
     replay.timeline.set_data(build_election() | {"nodeByNode": True})

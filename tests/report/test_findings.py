@@ -359,6 +359,7 @@ def test_a_malformed_part_of_a_poll_is_ignored_and_the_rest_is_read(key, malform
     assert get_only_finding(document).text == "Install running"
 
 
+@pytest.mark.guard
 def test_a_rule_from_a_later_release_leaves_the_reason_for_the_wait() -> None:
     poll = {"meaning": {"decision": "wait"}, "waitsFor": "A reason.", "rule": "from-tomorrow"}
     assert get_only_finding({"nodeByNode": True, "observation": poll}).text == "A reason."

@@ -39,6 +39,7 @@ PLUGIN_COMMANDS = {"rehearse"}
 """The rehearsal package provides this command's schema."""
 
 
+@pytest.mark.guard
 def test_every_command_with_json_output_has_a_schema() -> None:
     (verbs,) = (
         one for one in build_parser()._actions if isinstance(one, argparse._SubParsersAction)

@@ -5,6 +5,8 @@ The nodes' member lists then differ from the confirmed one, so none of them coun
 
 from dataclasses import replace
 
+import pytest
+
 from quorumshift.cli.listing import summarize_health
 from quorumshift.domain.cluster.health import Decision, assess_health
 from quorumshift.domain.cluster.policy import Policy
@@ -55,6 +57,7 @@ def test_a_change_does_not_hide_a_majority_that_has_fallen_behind():
     assert summarize_health(cluster, Policy())["quorum"] is False
 
 
+@pytest.mark.guard
 def test_watch_reports_the_change_instead_of_no_healthy_voters():
     replay = replay_recording("deployed", "VerifyRaft")
     replay.timeline.set_data(build_data(observe_promotion()) | {"nodeByNode": True})

@@ -145,6 +145,7 @@ def test_summary_fits_an_80_column_terminal_except_for_image_digests(
     assert [one for one in lines if len(one) > 80 and "sha256:" not in one] == []
 
 
+@pytest.mark.guard
 def test_a_guard_omits_the_leaders_address_before_nodes_have_names() -> None:
     """``fleet(3, 0)`` observes three healthy voters in term 7."""
     verdict = to_json(assess_health(fleet(3, 0), Policy()))

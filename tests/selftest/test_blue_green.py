@@ -22,7 +22,7 @@ from tests.selftest.account import deny_action, list_account_resources, read_sel
 from tests.selftest.manual import matches_manual_output
 from tests.selftest.options import BLUE_GREEN, CLEAN
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.guard]  # `policy selftest` covers installing a guard
 ENGINES = pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
 
 

@@ -43,7 +43,7 @@ from tests.selftest.account import (
 from tests.selftest.manual import matches_manual_output
 from tests.selftest.options import CLEAN, WITH_OPTIONS
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.guard]  # `policy selftest` covers installing a guard
 QUICK = "selftest --quick --yes"
 
 

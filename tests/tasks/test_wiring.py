@@ -196,6 +196,7 @@ def test_every_handler_module_belongs_to_a_state_a_hook_or_a_standalone_function
     states = {
         get_handler_module(name)
         for name in (*task_states(DEPLOY), *task_states(HANDOVER), *STANDALONE_FUNCTIONS)
+        if name != RELEASE_LOCKS  # only a guard has this function
     }
     assert list_handler_modules(ROOT / "tasks") == states | {
         "tasks.check_update",

@@ -408,7 +408,7 @@ STEPS = (
     Step(
         a_description_of_what_runs,
         uses=(f"init --name --server --engine --from-service {TARGET_OPTIONS}",),
-        marks=SEAM,
+        marks=(*SEAM, pytest.mark.guard),
     ),
     Step(users_that_are_led_to_nobody, marks=SEAM),
     Step(
