@@ -25,6 +25,7 @@ def _find_classes() -> Iterator[type]:
 
 CLASSES = list(_find_classes())
 NEVER_STORED = (
+    "quorumshift.domain.cluster.abilities",
     *(f"quorumshift_guard.model.{name}" for name in ("actions", "loop_context", "duty_result")),
     *(f"quorumshift_guard.decisions.{name}" for name in ("endings", "routines", "rules")),
 )
