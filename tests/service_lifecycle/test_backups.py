@@ -39,10 +39,10 @@ def encode(text):
 
 
 def age_by_a_minute(objects, key):
-    """Change a moto object's upload time, and the time in its key if it's a scheduled snapshot."""
+    """Change a moto object's upload time, and the time at the end of a snapshot's key."""
     versions = objects.getlist(key)
     del objects[key]
-    if key.startswith("daily/"):
+    if key.endswith("Z.db"):
         folder, _, file = key.rpartition("/")
         saved_at = datetime.fromisoformat(file.removesuffix(".db")) - MINUTE
         key = f"{folder}/{saved_at:%Y%m%dT%H%M%SZ}.db"
