@@ -154,7 +154,7 @@ OTHERS = (
         1,
         by_test,
     ),
-    Row("etcd-clients", r"^tests/etcd_clients/", 0.65),
+    Row("etcd-clients", r"^tests/etcd_clients/|/test_limits.py::.*watching_clients", 0.65),
     Row("build", r"^tests/images/test_(commit_to_deployment|three_commands)", 1, by_test),
     Row("build", r"^tests/images/", 1),
     Row(
