@@ -25,7 +25,8 @@ SECRET, READ_SECRET = "sample/slack", "secretsmanager.get_secret_value"
 
 
 @pytest.fixture
-def server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Webhooks]:
+def server(world: Stepped, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Webhooks]:
+    """``world`` restores the environment that it found, so it must be set up first."""
     monkeypatch.setenv("SSL_CERT_FILE", str(ca_file()))
     with serve_webhooks(tmp_path) as fake_slack:
         fake_slack.answers[WEBHOOK] = [Answer()]
