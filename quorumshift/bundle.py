@@ -47,10 +47,12 @@ _GUARD_NOT_FOR_LAMBDA = (
     "servers/declared/sidecars.py",
     "workflows/",
 )
-_GUARD_HANDLERS = f"{GUARD}/tasks/"
-_DEPLOYED_GUARD_HANDLERS = "tasks/rolling/"
-"""The guard's handlers have this place in the zip. CloudFormation updates a function's handler and
-its code in two calls, so moving a handler would fail the invocations between them."""
+_PLACES_IN_ZIP = {
+    f"{GUARD}/tasks/release_locks": "tasks/release_locks",
+    f"{GUARD}/tasks/": "tasks/rolling/",
+}
+"""The guard's handlers have these places in the zip. CloudFormation updates a function's handler
+and its code in two calls, so moving a handler would fail the invocations between them."""
 
 
 def root() -> Path:
@@ -89,7 +91,9 @@ def name_handler(module: str) -> str:
 
 
 def _place_in_zip(path: str) -> str:
-    return path.replace(_GUARD_HANDLERS, _DEPLOYED_GUARD_HANDLERS)
+    for source, place in _PLACES_IN_ZIP.items():
+        path = path.replace(source, place)
+    return path
 
 
 def _list_modules(package: Path, excluded_paths: tuple[str, ...]) -> dict[str, Path]:

@@ -23,7 +23,7 @@ Repairs between deployments (``usecases/repairs``)
 Recovery (``usecases/recovery``)
     ``recover``
 CloudFormation's custom resources
-    ``check_update``, ``fill_secrets``, ``release_locks``
+    ``check_update``, ``fill_secrets``
 
 These handlers serve the blue/green engines, ``codedeploy`` and ``ecs``. The ``rolling`` engine
 shares those that build and notify, and has its own in the guard's package.

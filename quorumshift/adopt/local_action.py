@@ -52,7 +52,11 @@ def is_copy(folder: Path) -> bool:
 
 
 def find_outdated(folder: Path, *, with_guard: bool) -> dict[Path, bytes]:
-    """Return the files that the folder lacks, or has from another release."""
+    """Return the files that the folder lacks, or has from another release.
+
+    A copy that has the guard keeps it, because a guarded service may share the folder.
+    """
+    with_guard = with_guard or f"{GUARD}/__init__.py".encode() in _read(folder / MODULES)
     return {
         file: content
         for file, content in build_files(folder, with_guard=with_guard).items()

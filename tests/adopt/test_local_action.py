@@ -57,6 +57,15 @@ def test_a_pipelines_copy_reads_its_configuration_without_the_guard(tmp_path):
     subprocess.run(command, env={**NO_ACCOUNT, "PYTHONPATH": str(modules)}, check=True)
 
 
+@pytest.mark.guard
+def test_a_pipelines_install_keeps_the_guard_in_a_copy_that_a_guarded_service_shares(tmp_path):
+    starter.write_new_files(local_action.build_files(tmp_path, with_guard=False))
+    outdated = local_action.find_outdated(tmp_path, with_guard=True)
+    assert [*outdated] == [tmp_path / local_action.MODULES]
+    (tmp_path / local_action.MODULES).write_bytes(outdated[tmp_path / local_action.MODULES])
+    assert local_action.find_outdated(tmp_path, with_guard=False) == {}
+
+
 def test_a_copy_rolls_back_although_a_later_release_wrote_the_configuration(copy):
     (copy / "quorumshift.toml").write_text("format = 99")
     (copy / "aws").write_text(DENYING_AWS)

@@ -15,7 +15,9 @@ restores a snapshot.
 ``backup_test``          Has a new task test-restore the latest snapshot before it gets traffic
 =======================  ======================================================================
 
-The tests are in ``tests/usecases/backups/``, ``tests/domain/snapshots/`` and
-``tests/tasks/test_daily_snapshots.py``. ``tests/servers/examples/test_backup_test.py`` runs the
-test restore with real servers.
+Saving a snapshot is tested in ``tests/tasks/test_deploy_tasks.py``, and with real etcd in
+``tests/servers/etcd/test_snapshots.py``. The schedule and the retention are tested in
+``tests/usecases/backups/``, ``tests/domain/snapshots/`` and
+``tests/tasks/test_daily_snapshots.py``.
+``tests/servers/examples/test_backup_test.py`` runs the test restore with real servers.
 """

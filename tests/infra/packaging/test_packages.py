@@ -195,7 +195,7 @@ def test_no_module_in_the_zip_has_a_top_level_import_of_an_omitted_module(zipped
 
 
 def test_a_pipelines_zip_has_none_of_the_guards_modules(zipped: Path) -> None:
-    prefixes = ("quorumshift_guard/", "tasks/rolling/")
+    prefixes = ("quorumshift_guard/", "tasks/rolling/", "tasks/release_locks")
     assert not [name for name in read_sources(zipped) if name.startswith(prefixes)]
 
 
