@@ -6,7 +6,7 @@ import threading
 from dataclasses import replace
 
 from quorumshift.adapters.access import NodeCredentials, build_tls_context
-from quorumshift.adapters.connection import PLAIN, CallFailed, Security
+from quorumshift.adapters.connection import PLAIN, CallFailed, Closed, Security
 from quorumshift.adapters.http import post
 from quorumshift.adapters.new_secrets import (
     add_certificate,
@@ -85,6 +85,13 @@ class Application:
     def log_in(self, address):
         login = {"name": self.username, "password": self.password}
         return post(address, self._port, "/v3/auth/authenticate", login, 20, self.without_login)
+
+    def is_refused(self, address):
+        """Whether the launcher refuses a login. When it notices that the user was deleted, it
+        closes the user's connections, which may include that of a login in progress."""
+        with contextlib.suppress(Closed):
+            return self.log_in(address).status == 403
+        return False
 
     def call(self, address, path, **body):
         """Log in, and make one request. Return the first response that isn't a success."""

@@ -7,7 +7,6 @@ import threading
 
 import pytest
 
-from quorumshift.adapters.connection import Closed
 from quorumshift.servers.etcd.cut_offs import EtcdCutOffs
 from quorumshift_rehearsal.service.node import CLIENT_PORT
 from tests.etcd_releases import CURRENT, build_path
@@ -56,13 +55,8 @@ def restore(cluster):
 
 
 def cut_off(cluster, user, application):
-    def is_refused():
-        with contextlib.suppress(Closed):  # as the launcher notices the deletion
-            return application.log_in(cluster.address).status == 403
-        return False
-
     cluster.administer("user/delete", name=user)
-    until(is_refused)
+    until(lambda: application.is_refused(cluster.address))
 
 
 @pytest.mark.seam("etcd")
@@ -156,7 +150,7 @@ def test_the_function_keeps_a_user_out_if_the_launcher_did_not(tmp_path, monkeyp
         cut_off(cluster, "billing", billing)
         restore(cluster)
         assert "billing" not in cluster.administer("user/list")["users"]
-        until(lambda: billing.log_in(cluster.address).status == 403)
+        until(lambda: billing.is_refused(cluster.address))
 
 
 def test_recording_unchanged_users_adds_no_entry_and_a_damaged_record_stops_no_restore(tmp_path):

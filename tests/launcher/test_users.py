@@ -91,7 +91,7 @@ def test_a_further_user_gets_its_prefix_and_a_rotation_gains_nothing(tmp_path, m
         assert cluster.list_writable(cluster.app) == ["orders/1"]
 
         cluster.administer("user/delete", name="orders")
-        until(lambda: first.log_in(cluster.address).status == 403)
+        until(lambda: first.is_refused(cluster.address))
         assert "orders" not in cluster.administer("user/list")["users"]
         assert cluster.list_writable(Application(cluster.issue("orders.2", "orders/"))) == []
 

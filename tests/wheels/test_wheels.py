@@ -129,7 +129,8 @@ def test_init_writes_a_config_file_and_refuses_to_overwrite_it(
     here = Installed(alone.bin, tmp_path)
     assert here.run("init", "--name", "orders").returncode == 0
     assert 'name = "orders"' in (tmp_path / "quorumshift.toml").read_text(encoding="utf-8")
-    copy = build_files(tmp_path / ".github/actions/quorumshift-orders")  # as a clone writes it
+    # A clone must write the same files.
+    copy = build_files(tmp_path / ".github/actions/quorumshift-orders", with_guard=False)
     assert [file for file, content in copy.items() if file.read_bytes() != content] == []
     again = here.run("init")
     assert (again.returncode, again.stderr.count("\n")) == (ExitCode.USAGE, 1)
