@@ -43,7 +43,7 @@ def explained(command: str, options: argparse.Namespace, act: Callable[[Service]
     try:
         service = Service(options)
         if command not in _NEED_NO_GUARD and (no_guard := service.why_no_guard()):
-            # It goes on: `unlock` must release the locks that a deleted guard has left.
+            # Continue anyway, because `unlock` must release the locks that a deleted guard left.
             tell(f"quorumshift {command}: {no_guard}")
         with readable_errors(service.names):
             return act_unless_refused(service)
@@ -60,7 +60,7 @@ def explained(command: str, options: argparse.Namespace, act: Callable[[Service]
         return report_exit(command, error, ExitCode.BROKEN)
     except KeyboardInterrupt:
         return report_exit(command, "interrupted", ExitCode.INTERRUPTED)
-    except Exception as error:  # noqa: BLE001 # one line for whatever we did not think of
+    except Exception as error:  # noqa: BLE001 # report unexpected errors without a traceback
         return report_unexpected_error(command, error)
 
 
