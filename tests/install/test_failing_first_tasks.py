@@ -24,6 +24,7 @@ from quorumshift.install.first_tasks import (
     _passes_container_check,
     read_first_tasks,
 )
+from quorumshift.install.stacks import Stacks
 from tests.adapters.aws.api import make_client_error
 from tests.install.miniature import READY, answer_prompt, build_resource, miniature
 
@@ -213,8 +214,10 @@ def test_tasks_that_fail_after_their_stack_is_complete_are_reported(miniature, m
         until(lambda: is_settled(cluster))
         return cluster
 
+    apply = Stacks.apply
     monkeypatch.setattr(waiting, "wait_for_service", lambda *_: None)
-    monkeypatch.setattr(task_watcher.TaskWatcher, "give_up_if_failing", lambda *_: None)
+    # The stack is already complete when its events are first read, so nothing else is polled.
+    monkeypatch.setattr(Stacks, "apply", lambda *arguments: apply(*arguments[:4]))
     monkeypatch.setattr(blue_green, "wait_for_cluster", wait_for_cluster)
     set_service(miniature, "exit")
     output = miniature.run(f"{INSTALL} --output json", 1)

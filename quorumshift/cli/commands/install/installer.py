@@ -274,10 +274,13 @@ class Installer:
         """Create the stack that has the ECS service, and report on its tasks meanwhile. If that
         fails, the stack is rolled back and not deleted, so the next run knows what to clean up."""
 
+        def start_watching() -> None:
+            if self.new_service is None and (stack := self.stacks.describe(name)):
+                self.new_service = self.watch_tasks(stack)
+
         def check_tasks() -> None:
             with contextlib.suppress(Transient):  # the next poll tries again
-                if self.new_service is None and (stack := self.stacks.describe(name)):
-                    self.new_service = self.watch_tasks(stack)
+                start_watching()
                 if self.new_service:
                     self.new_service.give_up_if_failing(self.stacks)
 
@@ -290,6 +293,8 @@ class Installer:
             if self.new_service:  # the last tasks may have stopped since the last poll
                 self.new_service.poll()
             raise
+        with contextlib.suppress(Transient):
+            start_watching()  # the stack may have completed before the first poll
 
     @contextlib.contextmanager
     def explain_interruption(self) -> Iterator[None]:
