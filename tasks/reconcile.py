@@ -1,10 +1,12 @@
 """The ``Reconcile`` function: keeps the voters in sync with the tasks between deployments."""
 
+from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.maintenance.notices import HEALTH
 from quorumshift.domain.messages.notice import build_unreconciled_notice
 from quorumshift.logs import logger
+from quorumshift.usecases.cluster.bootstrap import WaitClaim
 from quorumshift.usecases.repairs.reconcile import Reconciler
 from quorumshift.wiring.cluster import ClusterWiring
 from quorumshift.wiring.repairs import RepairWiring
@@ -23,7 +25,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         repairs = app.job(RepairWiring)
         retry_budget(context).call(lambda: repairs.maintainer.store_retirement_notice(event))
         return {"started": "", "reason": "Received an AWS Health event."}
-    bootstrapper = app.job(ClusterWiring).bootstrapper
+    if bootstrapper := app.job(ClusterWiring).bootstrapper:
+        bootstrapper = replace(bootstrapper, wait_claim=WaitClaim(app.sent))
     reconciler = Reconciler(app.handover, app.handovers, app.dialect, app.policy, bootstrapper)
     result = retry_budget(context).call(reconciler.reconcile)
     if result.needs_alert:

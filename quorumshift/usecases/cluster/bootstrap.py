@@ -5,6 +5,7 @@ The *record* is a stored, versioned item that lists the tasks chosen to start th
 Its *version* counts the writes. A write is silently ignored unless it has the next version.
 """
 
+import hashlib
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
@@ -38,6 +39,27 @@ _SEND_WINDOW_SECONDS = 300
 """If several invocations find the same problem in this window, only one tries to send the alert."""
 
 
+@dataclass(slots=True)
+class WaitClaim:
+    """One invocation's claim to be the one that waits for the tasks.
+
+    Every task event invokes ``Reconcile``. If all of those invocations waited, they could use up a
+    new account's ten concurrent executions, and ECS rolls a deployment back if a hook is throttled.
+    So only the first one to see a set of tasks in each minute waits.
+    """
+
+    sent: SentMessages
+    is_held: bool = False
+
+    def acquire(self, cluster: ClusterObservation) -> bool:
+        """Return whether this invocation may wait. Once it may, it keeps that right."""
+        tasks = " ".join(sorted(node.task for node in cluster.nodes if node.task))
+        digest = hashlib.sha256(tasks.encode()).hexdigest()[:16]
+        key = f"bootstrap-wait-{digest}-{cluster.at // _TIME_LIMIT_SECONDS:.0f}"
+        self.is_held = self.is_held or self.sent.claim(key)
+        return self.is_held
+
+
 @dataclass(frozen=True, slots=True)
 class Bootstrapper:
     """Chooses the first members, and sends them the record. All methods raise ``Transient``."""
@@ -51,6 +73,8 @@ class Bootstrapper:
     clock: Clock
     on_change: Callable[[BootstrapRecord], None] | None = None
     """Called with each record that this bootstrapper stores."""
+    wait_claim: WaitClaim | None = None
+    """If this is set and another invocation holds the claim, the steps are tried only once."""
 
     def ensure_bootstrapped(self) -> str:
         """Bootstrap the cluster unless that was already done, which takes only one read to check.
@@ -148,11 +172,14 @@ class Bootstrapper:
                 # ``poll``: observing again may help. ``reason``: why there's no cluster yet.
                 if step.poll and step.reason:
                     step = replace(step, reason=" ".join((step.reason, *refusals)))
-            if not step.poll or self.clock.now() >= deadline:
+            if not step.poll or self.clock.now() >= deadline or not self._may_wait(cluster):
                 return step, record.version if record else 0
             self.clock.sleep(pause)
             pause = min(pause * 1.5, _MAX_PAUSE_SECONDS)
             record = self.store.read()
+
+    def _may_wait(self, cluster: ClusterObservation) -> bool:
+        return self.wait_claim is None or self.wait_claim.acquire(cluster)
 
     def _store_record(self, record: BootstrapRecord) -> BootstrapRecord:
         """Try to store the record, and return the stored one, which a concurrent call may have
