@@ -25,6 +25,7 @@ _ROUNDS_BEFORE_GIVING_UP = 2
 _SCHEDULER_PROBLEMS = ("unable to place a task", "failed to launch a task")
 """Parts of the service events that explain why there is no task to inspect (Amazon ECS Developer
 Guide, "Service event messages")."""
+_DEPLOYMENT_FAILED = "deployment failed: "
 _SCALED_IN = "Scaling activity initiated"
 _PASSING_TARGET_STATES = ("healthy", "unused")
 
@@ -44,12 +45,14 @@ class FirstTasks:
     """The tasks of a service that is being created. The defaults describe one that doesn't exist.
 
     ``scheduler_problems`` are ECS's messages about tasks that it couldn't place or launch.
+    ``deployment_failures`` say why ECS gave up on the first deployment, such as a failed hook.
     """
 
     desired_count: int = 0
     failed: Sequence[FailedTask] = ()
     scheduler_problems: Sequence[str] = ()
     has_healthy_task: bool = False
+    deployment_failures: Sequence[str] = ()
 
     @property
     def are_failing(self) -> bool:
@@ -98,19 +101,17 @@ def _read_tasks(client: Callable[..., Any], names: Names, since: datetime) -> Fi
         if task["createdAt"] >= since and task["lastStatus"] == "STOPPED"
         if not task.get("stoppedReason", "").startswith(_SCALED_IN)
     ]
-    problems = [
-        event["message"]
-        for event in service.described.get("events", ())
-        if event["createdAt"] >= since
-        if any(words in event["message"] for words in _SCHEDULER_PROBLEMS)
-    ]
+    events = service.described.get("events", ())
+    messages = [event["message"] for event in events if event["createdAt"] >= since]
+    problems = [text for text in messages if any(words in text for words in _SCHEDULER_PROBLEMS)]
+    reasons = [reason for text in messages if (reason := text.partition(_DEPLOYMENT_FAILED)[2])]
     passes_container_check = any(
         _passes_container_check(ecs, task)
         for task in listing.tasks
         if task["desiredStatus"] == task["lastStatus"] == "RUNNING"
     )
     is_healthy = passes_container_check and _passes_balancer_check(client, service)
-    return FirstTasks(service.desired, failed, problems, is_healthy)
+    return FirstTasks(service.desired, failed, problems, is_healthy, reasons)
 
 
 def _parse_failed_task(task: Json) -> FailedTask:

@@ -169,6 +169,22 @@ def test_a_task_that_cannot_be_placed_is_reported_until_the_stack_times_out(mini
     assert read_status(miniature) == "ROLLBACK_COMPLETE"
 
 
+def test_a_failed_hook_of_the_first_deployment_is_reported(miniature):
+    hook = {
+        "HookTargetArn": "arn:aws:lambda:us-east-1:123456789012:function:missing",
+        "RoleArn": miniature.role,
+        "LifecycleStages": ["PRE_SCALE_UP"],
+    }
+    miniature.resources["service"]["Service"]["Properties"]["DeploymentConfiguration"] = {
+        "Strategy": "BLUE_GREEN",
+        "BakeTimeInMinutes": 0,
+        "LifecycleHooks": [hook],
+    }
+    output = miniature.run(INSTALL, 1)
+    assert "The first deployment failed: " in output
+    assert "function:missing" in output
+
+
 def test_a_missing_image_is_reported(miniature):
     set_service(miniature, "normal")
     missing = f"123456789012.dkr.ecr.us-east-1.amazonaws.com/{miniature.stage.name}:missing"

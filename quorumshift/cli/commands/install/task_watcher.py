@@ -56,6 +56,9 @@ class TaskWatcher:
         for task in tasks.failed:
             if self._is_new(task.reason):
                 tell(self._describe_failure(task))
+        for reason in tasks.deployment_failures:
+            if self._is_new(reason):
+                tell(f"  The first deployment failed: {escape_control_characters(reason)}")
         self.latest = tasks
         return tasks
 
