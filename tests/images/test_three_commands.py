@@ -73,6 +73,8 @@ def main(layout, folder):
                 terminal.file = project / "quorumshift.toml"
                 ports = {"listener_port": 8180, "test_listener_port": 8190}
                 terminal.edit_configuration({f"load_balancer.{k}": v for k, v in ports.items()})
+                # The first service has three of the account's five Elastic IP addresses.
+                terminal.edit_configuration({"environment.nat_gateways": 2})
             output = terminal.run(f"cd {path} && quorumshift install --yes")
             assert "3 of 3 voters are locked" in output
         terminal.run(PUSH)

@@ -1,17 +1,19 @@
 """A simulated AWS account that has nothing in it yet, not even the CDK's bootstrap stack."""
 
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 from awsstage.cloudwatch.alarms import AlarmEngine
 from awsstage.codedeploy.engine import CodeDeployEngine
+from awsstage.core.limits import LoadAwareTimeout
 from awsstage.core.quotas import NEW_ACCOUNT, Quotas
 from awsstage.core.world import ACCOUNT, REGION
 from awsstage.elb.engine import BalancerEngine
 from awsstage.server import EmbeddedAws
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.programs.stand_in_build import StandInBuilder
-from tests.service_lifecycle.service import SPEED, TerminalRehearsal
+from tests.service_lifecycle.service import SPEED, TIMEOUT_SECONDS, TerminalRehearsal
 from tests.service_lifecycle.terminal import Terminal
 
 
@@ -46,6 +48,27 @@ class EmptyAccount(TerminalRehearsal):
     def list_tasks(self) -> dict[str, bool]:
         """Return whether each running task is protected, by ARN."""
         return {task.arn: task.protected for task in self.ecs.tasks() if task.pid}
+
+    def wait_until_no_vcpus_are_reported(self) -> None:
+        """Wait until the stopped tasks no longer count in Fargate's usage metric, as ``doctor``
+        advises. On AWS, an ``uninstall`` takes longer than that."""
+        labels = {"Service": "Fargate", "Type": "Resource", "Resource": "vCPU"}
+        labels["Class"] = "Standard/OnDemand"
+        limit = LoadAwareTimeout(TIMEOUT_SECONDS, interval=1)
+        while True:
+            points = self.world.client("cloudwatch").get_metric_statistics(
+                Namespace="AWS/Usage",
+                MetricName="ResourceCount",
+                Dimensions=[{"Name": name, "Value": value} for name, value in labels.items()],
+                StartTime=time.time() - 60,
+                EndTime=time.time() + 60,
+                Period=120,
+                Statistics=["Maximum"],
+            )["Datapoints"]
+            if not any(point["Maximum"] for point in points):
+                return
+            assert not limit.is_over(), points
+            self._pause(1)
 
     def list_physical_ids(self) -> dict[tuple[str, str], str]:
         """Return the ID of every stack resource, by stack and logical ID. Layers are left out,

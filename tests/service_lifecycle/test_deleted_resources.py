@@ -129,6 +129,7 @@ def reinstall_without_a_listener(account, terminal):
     snapshot = terminal.run_for_json("quorumshift uninstall --yes --delete-service orders")
     assert snapshot["snapshot"]
     terminal.edit_configuration({"service.image_tag": "v2"})  # `install` refuses an older image
+    account.wait_until_no_vcpus_are_reported()
     remove_obstacles(terminal, INSTALL)
     terminal.run(INSTALL)
     terminal.run("quorumshift doctor")
