@@ -5,6 +5,7 @@ responses.
 """
 
 import json
+from dataclasses import replace
 
 import pytest
 from botocore.exceptions import ClientError
@@ -85,6 +86,20 @@ def test_new_data_updates_the_resources_that_use_it(stack, template):
     stack.deploy(template("new") | {"Unrelated": build_ssm_parameter("any")})
     assert stack.parameter_value("User") == "NEW"
     assert list_requests(stack) == [CREATED, UPDATED]
+
+
+def test_a_throttled_request_is_delivered_later(stack, template, world, monkeypatch):
+    quotas, say = world.quotas, world.events.say
+
+    def make_room_after_a_throttle(kind, *arguments, **details):
+        if kind == "throttle":
+            world.quotas = quotas
+        say(kind, *arguments, **details)
+
+    monkeypatch.setattr(world, "quotas", replace(quotas, concurrent_executions=0))
+    monkeypatch.setattr(world.events, "say", make_room_after_a_throttle)
+    stack.deploy(template("old"))
+    assert list_requests(stack) == [CREATED]
 
 
 def test_a_later_failure_sends_an_update_with_the_properties_swapped(stack, template):

@@ -1,8 +1,9 @@
 """Creates, updates and deletes custom resources.
 
 A Lambda function receives each request, and uploads its response to a presigned S3 URL
-(CloudFormation User Guide, "Custom resource request objects"). The function is invoked once, and
-must respond before it returns.
+(CloudFormation User Guide, "Custom resource request objects"). CloudFormation invokes it
+asynchronously (Lambda Developer Guide, "Using AWS Lambda with CloudFormation"), so a throttled
+request is delayed. Here, the function runs only once, and must respond before it returns.
 """
 
 import json
@@ -11,6 +12,7 @@ from typing import Any
 
 from awsstage.cloudformation.stack_events import list_live_stacks
 from awsstage.cloudformation.template import Json, Resource
+from awsstage.core.limits import POLL_SECONDS
 from awsstage.core.world import World
 
 TYPE = "AWS::CloudFormation::CustomResource"
@@ -102,7 +104,7 @@ def _send_request(world: World, logical_id: str, request_type: str, **fields: An
         **_stringify_scalars(fields),
     }
     function = fields["ResourceProperties"]["ServiceToken"]
-    invocation = world.client("lambda").invoke(FunctionName=function, Payload=json.dumps(event))
+    invocation = _invoke(world, function, event)
     try:
         response = s3.get_object(**location)["Body"].read()
     except s3.exceptions.NoSuchKey:
@@ -111,6 +113,17 @@ def _send_request(world: World, logical_id: str, request_type: str, **fields: An
     if len(response) > _MAX_RESPONSE_BYTES:
         raise CustomFailed("Response object is too long.")
     return dict(json.loads(response))
+
+
+def _invoke(world: World, function: str, event: Json) -> Any:
+    """Invoke the function as soon as Lambda has room for it."""
+    lambdas = world.client("lambda")
+    while True:
+        try:
+            return lambdas.invoke(FunctionName=function, Payload=json.dumps(event))
+        except lambdas.exceptions.TooManyRequestsException:
+            if world.stopping.wait(POLL_SECONDS):
+                raise
 
 
 def _stringify_scalars(value: Any) -> Any:
