@@ -450,7 +450,7 @@ _RECOVER = FunctionSpec(
 )
 _WAKE = FunctionSpec(
     WAKE,
-    ("sqs:ReceiveMessage", "states:SendTaskSuccess"),
+    (LIST_DEPLOYS, "sqs:ReceiveMessage", "states:SendTaskSuccess"),
     "Triggers a deployment poll when an alarm fires, or a hook or the deployment finishes",
 )
 

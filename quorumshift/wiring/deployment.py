@@ -179,7 +179,7 @@ class DeploymentWiring:
 
         shared = self.shared
         clients = shared.client("sqs"), shared.client("stepfunctions")
-        return Waits(*clients, shared.settings.waits, shared.clock)
+        return Waits(*clients, shared.settings.waits, shared.settings.deploy, shared.clock)
 
     @cached_property
     def blue_repair(self) -> BlueRepair:

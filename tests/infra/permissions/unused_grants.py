@@ -20,8 +20,6 @@ _PREVIOUS = "finds the previous revision, for a request that asks for it"
 _SERVES = "measures which revision serves"
 _BLOCKING_DEPLOYMENT = "finds out whether another deployment is why the cluster is not healthy"
 _ALARM_OVERRIDE = "CodeDeploy requires it for a deployment that overrides the group's alarms"
-_ALARM_GATE = "no vote moves during an alarm, as in tests/crash/test_failed_old_version.py"
-_FIRING = "reads the alarms for ignoreFiringAlarms; used in tests/rehearsal/action/test_incident.py"
 _DEGRADED = "only with allowDegraded, as in tests/workflows/test_degraded.py"
 _PRE_DEPLOY = "only with pre-deploy steps, as in tests/rehearsal/action/test_incident.py"
 _REGISTER = "ECS requires it to register a revision with tags or roles"
@@ -147,13 +145,6 @@ REASONS_BY_FUNCTION: Mapping[str, Mapping[str, str]] = {
         "iam:PassRole": _REGISTER,
     },
     "VerifyRaft": {
-        "elasticloadbalancing:DescribeRules": (
-            "finds other listeners, as in tests/tasks/test_other_listeners.py"
-        ),
-        "elasticloadbalancing:DescribeListeners": _DEGRADED,
-        "elasticloadbalancing:DescribeTargetHealth": _DEGRADED,
-        "cloudwatch:DescribeAlarms": _FIRING,
-        "codedeploy:GetDeploymentGroup": _FIRING,
         **_HEALTH,
         "codedeploy:BatchGetDeployments": _BLOCKING_DEPLOYMENT,
         "codedeploy:ListDeployments": _BLOCKING_DEPLOYMENT,
@@ -230,8 +221,6 @@ REASONS_BY_FUNCTION: Mapping[str, Mapping[str, str]] = {
     },
     "BeforeAllowTraffic": {"ecr:BatchGetImage": _PLATFORMS},
     "AfterAllowTraffic": {
-        "cloudwatch:DescribeAlarms": _ALARM_GATE,
-        "codedeploy:GetDeploymentGroup": _ALARM_GATE,
         **_FAIL_HOOK,
         "logs:GetLogEvents": _APPROVAL,
         "sns:Publish": _APPROVAL,

@@ -7,6 +7,7 @@ token to end the wait.
 import json
 import uuid
 from typing import Any
+from unittest import mock
 
 import pytest
 
@@ -33,13 +34,14 @@ class Waiting:
         self.world, self.sqs = world, world.client("sqs")
         name, hidden = uuid.uuid4().hex, {"VisibilityTimeout": "3600"}
         self.queue = self.sqs.create_queue(QueueName=name, Attributes=hidden)["QueueUrl"]
-        self.waits = waits.Waits(self.sqs, world.client("stepfunctions"), self.queue, SystemClock())
         text = json.dumps(
             {state: STATES[state] for state in ("WaitForDeployment", "PauseForDeployment")}
         )
         text = text.replace("${SendToken}", "arn:aws:states:::sqs:sendMessage.waitForTaskToken")
         states = json.loads(text.replace("${Waits}", self.queue))
         self.machine = machine({**states, "PollDeployment": {"Type": "Succeed"}})
+        steps = world.client("stepfunctions")
+        self.waits = waits.Waits(self.sqs, steps, self.queue, self.machine, SystemClock())
 
     def begin(self, seconds: int) -> str:
         timing = {"pollSeconds": seconds, "deadlineSeconds": A_DAY}
@@ -102,3 +104,14 @@ def test_wait_falls_back_to_a_fixed_pause_if_the_queue_is_missing(waiting: Waiti
     assert waiting.news(execution) == ["WaitForDeployment", "PauseForDeployment", "PollDeployment"]
     # Five events for the failed wait, and two for each of the other states.
     assert len(list_event_types(waiting.world, execution)) == START_AND_END_EVENTS + 5 + 2 + 2
+
+
+def test_wake_does_not_wait_for_a_token_while_no_execution_runs(waiting: Waiting) -> None:
+    with mock.patch.object(
+        waiting.sqs, "receive_message", wraps=waiting.sqs.receive_message
+    ) as spy:
+        assert not waiting.waits.wake()
+        assert not spy.called
+        waiting.begin(A_DAY)
+        until(waiting.waits.wake)
+        assert spy.called

@@ -297,18 +297,28 @@ class Waits:
     """Wakes a ``deploy`` execution that's waiting between polls.
 
     Each wait sends its task ``token`` and start time (``since``) to the SQS ``queue`` (a URL). A
-    received message stays hidden until SQS expires it, so it needn't be deleted.
+    received message stays hidden until SQS expires it, so it needn't be deleted. ``machine`` is
+    the ARN of ``deploy``.
     """
 
-    def __init__(self, sqs: Any, stepfunctions: Any, queue: str, clock: Clock) -> None:
+    def __init__(
+        self, sqs: Any, stepfunctions: Any, queue: str, machine: str, clock: Clock
+    ) -> None:
         self._sqs = sqs
         self._stepfunctions = stepfunctions
         self._queue = queue
+        self._machine = machine
         self._clock = clock
 
     def wake(self) -> bool:
         """End the current wait, or the next one. Returns whether there was one. Raises
         ``Transient``."""
+        # A new service's first deployment has no execution, and sends its events in a burst. If
+        # they all waited for a token, they could use up a new account's concurrent executions.
+        if not self._stepfunctions.list_executions(
+            stateMachineArn=self._machine, statusFilter="RUNNING", maxResults=1
+        )["executions"]:
+            return False
         while waits := self._receive_waits():
             if any(self._end_wait(since, token) for since, token in sorted(waits, reverse=True)):
                 return True
