@@ -315,9 +315,13 @@ class Waits:
         ``Transient``."""
         # A new service's first deployment has no execution, and sends its events in a burst. If
         # they all waited for a token, they could use up a new account's concurrent executions.
-        if not self._stepfunctions.list_executions(
-            stateMachineArn=self._machine, statusFilter="RUNNING", maxResults=1
-        )["executions"]:
+        running = paginate(
+            self._stepfunctions.list_executions,
+            "executions",
+            stateMachineArn=self._machine,
+            statusFilter="RUNNING",
+        )
+        if not any(running):
             return False
         while waits := self._receive_waits():
             if any(self._end_wait(since, token) for since, token in sorted(waits, reverse=True)):
