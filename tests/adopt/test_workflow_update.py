@@ -19,6 +19,8 @@ from quorumshift.config import load
 from tests.cli.test_init_git import git
 from tests.config.files import ROOT
 
+pytestmark = pytest.mark.extended
+
 FILE = Path("orders/quorumshift.toml")
 WORKFLOW = Path(".github/workflows/deploy-orders.yml")
 ACTION = Path(".github/actions/quorumshift-orders")

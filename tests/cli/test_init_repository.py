@@ -23,6 +23,8 @@ from quorumshift.domain.errors import InvalidRequest
 from tests.cli.action.push_inputs import compute_push_inputs
 from tests.cli.test_init_git import git
 
+pytestmark = pytest.mark.extended
+
 FILE = Path("quorumshift.toml")
 
 
