@@ -35,6 +35,7 @@ _TIME_LIMIT_SECONDS = 60.0
 """How long one run waits for tasks to respond. The policy's deadline isn't used, because it may
 exceed the periodic reconciler's Lambda timeout."""
 _MAX_PAUSE_SECONDS = 5.0
+_ANOTHER_WAITS = "Another invocation is waiting for the tasks to respond."
 _SEND_WINDOW_SECONDS = 300
 """If several invocations find the same problem in this window, only one tries to send the alert."""
 
@@ -45,19 +46,29 @@ class WaitClaim:
 
     Every task event invokes ``Reconcile``. If all of those invocations waited, they could use up a
     new account's ten concurrent executions, and ECS rolls a deployment back if a hook is throttled.
-    So only the first one to see a set of tasks in each minute waits.
+    So only the first one to see a set of tasks in each minute waits, for as long as the last one in
+    that minute would have.
     """
 
     sent: SentMessages
-    is_held: bool = False
+    until: float = 0.0
+    """When the wait ends, in epoch seconds, or 0 if the claim isn't held."""
 
     def acquire(self, cluster: ClusterObservation) -> bool:
         """Return whether this invocation may wait. Once it may, it keeps that right."""
         tasks = " ".join(sorted(node.task for node in cluster.nodes if node.task))
         digest = hashlib.sha256(tasks.encode()).hexdigest()[:16]
-        key = f"bootstrap-wait-{digest}-{cluster.at // _TIME_LIMIT_SECONDS:.0f}"
-        self.is_held = self.is_held or self.sent.claim(key)
-        return self.is_held
+        minute = cluster.at // _TIME_LIMIT_SECONDS
+        if not self.until and self._claim(f"bootstrap-wait-{digest}-{minute:.0f}"):
+            self.until = (minute + 2) * _TIME_LIMIT_SECONDS
+        return bool(self.until)
+
+    def _claim(self, key: str) -> bool:
+        try:
+            return self.sent.claim(key)
+        except Exception as error:  # noqa: BLE001 # the bootstrap must not depend on this
+            logger.warning("Waiting for the tasks without a claim: %s", error)
+            return True
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,14 +183,15 @@ class Bootstrapper:
                 # ``poll``: observing again may help. ``reason``: why there's no cluster yet.
                 if step.poll and step.reason:
                     step = replace(step, reason=" ".join((step.reason, *refusals)))
-            if not step.poll or self.clock.now() >= deadline or not self._may_wait(cluster):
+            if step.poll and self.wait_claim:
+                if not self.wait_claim.acquire(cluster):
+                    step = replace(step, poll=False, reason=step.reason or _ANOTHER_WAITS)
+                deadline = max(deadline, self.wait_claim.until)
+            if not step.poll or self.clock.now() >= deadline:
                 return step, record.version if record else 0
             self.clock.sleep(pause)
             pause = min(pause * 1.5, _MAX_PAUSE_SECONDS)
             record = self.store.read()
-
-    def _may_wait(self, cluster: ClusterObservation) -> bool:
-        return self.wait_claim is None or self.wait_claim.acquire(cluster)
 
     def _store_record(self, record: BootstrapRecord) -> BootstrapRecord:
         """Try to store the record, and return the stored one, which a concurrent call may have

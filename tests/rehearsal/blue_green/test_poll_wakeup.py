@@ -16,6 +16,7 @@ from awsstage.testing.machines import Machines, list_event_types, start, wait_fo
 from quorumshift.adapters.aws.stepfunctions import handovers as waits
 from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.adapters.clock import SystemClock
+from quorumshift.domain.errors import Transient
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.report.read.timeline import Timeline
 from quorumshift.usecases.deployment.poll_deployment import PollIntervals
@@ -115,3 +116,11 @@ def test_wake_does_not_wait_for_a_token_while_no_execution_runs(waiting: Waiting
         waiting.begin(A_DAY)
         until(waiting.waits.wake)
         assert spy.called
+
+
+def test_wake_works_while_the_executions_cannot_be_listed(waiting: Waiting) -> None:
+    execution = waiting.begin(A_DAY)
+    steps = waiting.world.client("stepfunctions")
+    with mock.patch.object(steps, "list_executions", side_effect=Transient("throttled")):
+        until(waiting.waits.wake)
+    assert waiting.saved(execution) > A_DAY / 2

@@ -2,11 +2,13 @@
 
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
+from quorumshift.domain.errors import Transient
 from quorumshift.usecases.cluster.bootstrap import Bootstrapper, WaitClaim
-from tests.domain.reconciler.test_bootstrap import OBSERVATION, WAITING, change_node_c
+from tests.domain.reconciler.test_bootstrap import OBSERVATION, RUNNING, WAITING, change_node_c
 
 
 class Claims(set):
@@ -16,20 +18,23 @@ class Claims(set):
         return is_new
 
 
-def measure_wait(wait_claim, cluster=OBSERVATION):
-    """Return the seconds for which one call waits."""
-    pauses = []
-    bootstrapper = Bootstrapper(
+def build_bootstrapper(wait_claim, cluster, record, pauses):
+    return Bootstrapper(
         service=None,
         observer=SimpleNamespace(observe=lambda deployment: cluster),
-        store=SimpleNamespace(read=lambda: WAITING),
+        store=SimpleNamespace(read=lambda: record),
         tasks=SimpleNamespace(statuses=dict.fromkeys),
         notifier=None,
         sent=None,
-        clock=SimpleNamespace(now=lambda: sum(pauses), sleep=pauses.append),
+        clock=SimpleNamespace(now=lambda: cluster.at + sum(pauses), sleep=pauses.append),
         wait_claim=wait_claim,
     )
-    assert bootstrapper.ensure_bootstrapped()
+
+
+def measure_wait(wait_claim, cluster=OBSERVATION):
+    """Return the seconds for which one call waits."""
+    pauses = []
+    assert build_bootstrapper(wait_claim, cluster, WAITING, pauses).ensure_bootstrapped()
     return sum(pauses)
 
 
@@ -54,3 +59,21 @@ def test_an_invocation_keeps_its_claim_when_it_retries():
 
 def test_a_caller_without_a_claim_always_waits():
     assert measure_wait(None) >= 60
+
+
+def test_the_holder_waits_as_long_as_the_last_invocation_that_it_turns_away_would():
+    claims = Claims()
+    waited = measure_wait(WaitClaim(claims), replace(OBSERVATION, at=1))
+    assert measure_wait(WaitClaim(claims), replace(OBSERVATION, at=59)) == 0
+    assert 1 + waited >= 59 + 60
+
+
+def test_an_invocation_that_may_not_wait_does_not_rule_out_a_total_loss():
+    claim = WaitClaim(SimpleNamespace(claim=lambda _: False))
+    reason = build_bootstrapper(claim, OBSERVATION, RUNNING, []).report_loss(OBSERVATION)
+    assert "Another invocation is waiting" in reason
+
+
+def test_an_invocation_waits_if_the_claim_cannot_be_stored():
+    sent = SimpleNamespace(claim=Mock(side_effect=Transient("CloudWatch Logs is unavailable")))
+    assert measure_wait(WaitClaim(sent)) >= 60

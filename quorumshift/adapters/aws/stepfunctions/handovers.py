@@ -17,6 +17,7 @@ from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.budgets import build_wait_result
 from quorumshift.domain.deployment.metadata import build_metadata
 from quorumshift.domain.deployment.rollback import ReverseHandovers, list_handover_names
+from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.ports.deployments import RECONCILE
 from quorumshift.ports.system import Clock
@@ -315,18 +316,24 @@ class Waits:
         ``Transient``."""
         # A new service's first deployment has no execution, and sends its events in a burst. If
         # they all waited for a token, they could use up a new account's concurrent executions.
+        if not self._may_have_execution():
+            return False
+        while waits := self._receive_waits():
+            if any(self._end_wait(since, token) for since, token in sorted(waits, reverse=True)):
+                return True
+        return False
+
+    def _may_have_execution(self) -> bool:
         running = paginate(
             self._stepfunctions.list_executions,
             "executions",
             stateMachineArn=self._machine,
             statusFilter="RUNNING",
         )
-        if not any(running):
-            return False
-        while waits := self._receive_waits():
-            if any(self._end_wait(since, token) for since, token in sorted(waits, reverse=True)):
-                return True
-        return False
+        try:
+            return any(running)
+        except ClientError, Transient:  # an alarm must still reach a running deployment
+            return True
 
     def _receive_waits(self) -> list[tuple[float, str]]:
         """Receive a batch of waits, each as its start time and task token."""

@@ -57,7 +57,8 @@ class TaskWatcher:
             if self._is_new(task.reason):
                 tell(self._describe_failure(task))
         for reason in tasks.deployment_failures:
-            if self._is_new(reason):
+            if reason not in self._reported:  # even after many other problems
+                self._reported.add(reason)
                 tell(f"  The first deployment failed: {escape_control_characters(reason)}")
         self.latest = tasks
         return tasks
