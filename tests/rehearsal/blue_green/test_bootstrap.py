@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from awsstage.core.world import ACCOUNT, REGION
 from quorumshift.adapters.aws.bootstrap_table import BootstrapTable
 from quorumshift.config.settings import bootstrap_table
 from quorumshift.domain.reconciler.bootstrap import BootstrapState
@@ -33,6 +34,8 @@ def test_cluster_is_bootstrapped_once_and_only_recover_bootstraps_it_again(engin
 
 
 def run_scenario(stage, assembly):
+    from moto.sns import sns_backends
+
     from awsstage.cloudformation.provision import provision
 
     ecs, table = stage.client("ecs"), stage.client("dynamodb")
@@ -66,17 +69,26 @@ def run_scenario(stage, assembly):
         names = [NAMES.function(function) for function in functions]
         return {call.action for call in stage.calls() if call.caller in names}
 
+    def list_alerts():
+        """Return the functions' notifications, except the warning of missing checksums."""
+        (topic,) = sns_backends[ACCOUNT][REGION].topics.values()
+        return [
+            message
+            for _, message, subject, attributes, _ in topic.sent_notifications
+            if attributes and "the copies can't be compared" not in subject
+        ]
+
     stage.push(NAMES.repository, "v1", "tests.rehearsal.blue_green.bootstrap_node")
     provision(stage.world, assembly)
     first = until(running)
     assert len(first.nodes) == 3
     until(lambda: locked() == 3)
     # No Lambda function sent an alert about the first bootstrap.
-    assert not any(call.action == "sns:Publish" for call in stage.calls() if call.caller)
+    assert list_alerts() == []
 
     for task in tasks():
         ecs.stop_task(cluster=NAMES.cluster, task=task)
-    until(lambda: "sns:Publish" in used(RECONCILE, KEEP))
+    until(lambda: any("quorumshift recover" in message for message in list_alerts()))
     plan = invoke(RECOVER)["plan"]
     assert plan["decision"] == "bootstrap", plan
     assert "until you run `quorumshift recover`" in invoke(KEEP)["failed"][0]
